@@ -66,7 +66,9 @@ final class FuseFile {
   private static final Set<DeviceFeature> TRIMMED =
       Set.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES);
 
-  /** Of {@code fallocate(2)}. */
+  // modes of fallocate(2)
+  private static final int KEEP_SIZE = 0x01;
+  private static final int PUNCH_HOLE = 0x02;
   private static final int ZERO_RANGE = 0x10;
 
   private static final int ROOT = 1;
@@ -233,10 +235,10 @@ final class FuseFile {
       case FSYNC -> device.flush();
       case FALLOCATE -> {
         long length = message.getLong(HEADER_BYTES + 16);
-        if ((message.getInt(HEADER_BYTES + 24) & ZERO_RANGE) != 0) {
-          device.writeZeroes(offset, length, Set.of(WriteOption.KEEP_ALLOCATED));
-        } else {
-          punchHole(offset, length);
+        switch (message.getInt(HEADER_BYTES + 24) & ~KEEP_SIZE) {
+          case ZERO_RANGE -> device.writeZeroes(offset, length, Set.of(WriteOption.KEEP_ALLOCATED));
+          case PUNCH_HOLE -> punchHole(offset, length);
+          default -> throw new DeviceException(IoFailure.NOT_SUPPORTED, "it reserves no storage");
         }
       }
       default -> throw new UnsupportedOperationException();

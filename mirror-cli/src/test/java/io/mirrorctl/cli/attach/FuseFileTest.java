@@ -87,6 +87,22 @@ class FuseFileTest {
     assertThat(nodes.durable()).isEqualTo(content);
   }
 
+  @Test
+  void aRequestToReserveStorageIsRefusedAndErasesNothing() throws IOException {
+    byte[] content = new byte[BYTES];
+    new Random(1).nextBytes(content);
+    copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
+
+    assertThatThrownBy(() -> HostProgram.run("fallocate", "-l", "512", file.toString()))
+        .hasMessageContaining("supported");
+    assertThatThrownBy(() -> HostProgram.run("fallocate", "-n", "-l", "512", file.toString()))
+        .hasMessageContaining("supported");
+    assertThat(nodes.durable()).isEqualTo(content);
+
+    HostProgram.run("fallocate", "--punch-hole", "-l", "512", file.toString());
+    assertThat(nodes.durable()).startsWith(new byte[512]);
+  }
+
   /** Else fstrim would write zeroes to all that is free. */
   @Test
   void whatDisksCannotGiveBackIsNotDiscarded() throws IOException {
