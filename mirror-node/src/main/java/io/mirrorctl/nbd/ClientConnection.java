@@ -84,6 +84,9 @@ final class ClientConnection implements ReplyReader.Requests {
   /** When it last had, before such a look. */
   private long heardNanos;
 
+  /** See {@link #timeLeft}. */
+  private volatile Duration timeLeft = Duration.ZERO;
+
   private List<NbdRequest> orphans = List.of();
 
   /**
@@ -98,8 +101,7 @@ final class ClientConnection implements ReplyReader.Requests {
       String name,
       Consumer<ClientConnection> whenEnded) {
     this.socket = socket;
-    // else what is under way there could be carried out behind what is sent again
-    this.host = export.endsSessions() ? Optional.of(new HostWatch(socket)) : Optional.empty();
+    this.host = export.toleratesResets() ? Optional.of(new HostWatch(socket)) : Optional.empty();
     this.unflushed = unflushed;
     this.requestTimeout = requestTimeout;
     this.env = env;
@@ -204,6 +206,11 @@ final class ClientConnection implements ReplyReader.Requests {
   /** Whether the server has answered a request at all. */
   boolean answeredAny() {
     return answeredAny;
+  }
+
+  /** How much of the request timeout was left, if it ended while the server's host was silent. */
+  Duration timeLeft() {
+    return timeLeft;
   }
 
   /** The requests without an answer, oldest first, once the connection has ended. */
@@ -390,8 +397,13 @@ final class ClientConnection implements ReplyReader.Requests {
     }
     long waiting = now - requests.oldestNanos(now);
     long silent = Math.min(waiting, now - heardNanos);
-    if (host.isPresent() && host.get().isGone(silent)) {
-      throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not answer");
+    if (host.isPresent()) {
+      boolean isGone = host.get().isGone(silent);
+      long left = host.get().isAsking() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
+      timeLeft = Duration.ofNanos(left); // noted now, as the kernel may end the connection
+      if (isGone) {
+        throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not answer");
+      }
     }
     if (waiting > requestTimeout.toNanos()) {
       throw new DeviceException(

@@ -11,6 +11,7 @@ import java.io.EOFException;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -348,6 +349,11 @@ final class ClientSession {
   /** Whether the server has answered a request. */
   boolean answeredAny() {
     return connections.stream().anyMatch(ClientConnection::answeredAny);
+  }
+
+  /** See {@link ClientConnection#timeLeft}. */
+  Duration timeLeft() {
+    return Collections.max(connections.stream().map(ClientConnection::timeLeft).toList());
   }
 
   /** After the end: the requests without an answer. */

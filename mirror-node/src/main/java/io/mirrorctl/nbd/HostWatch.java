@@ -36,4 +36,9 @@ final class HostWatch {
     }
     return asks && socket.retransmissions() >= MOST_RETRANSMISSIONS;
   }
+
+  /** Whether the server has been silent for so long that the kernel probes its host. */
+  boolean isAsking() {
+    return asking;
+  }
 }

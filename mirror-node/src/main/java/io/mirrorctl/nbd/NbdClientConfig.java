@@ -13,7 +13,8 @@ import java.util.Optional;
  * @param requestTimeout from sending a request to the end of its answer; a server that takes longer
  *     is taken as lost, as nobody can know what it will still do
  * @param retryLimit how long after the loss of a connection requests wait for a new one before they
- *     fail; zero: not at all
+ *     fail; zero: not at all. If a silent host is noticed early, the rest of the request timeout is
+ *     added
  * @param readOnly whether writes are refused here, so that a read-only export is good enough
  * @param connections how many connections to use at most; more than one only where the server says
  *     that a flush on one covers all (CAN_MULTI_CONN)

@@ -167,6 +167,11 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   }
 
   @Override
+  public void hurry() {
+    link.hurry();
+  }
+
+  @Override
   public boolean isInDoubt() {
     return link.isInDoubt();
   }

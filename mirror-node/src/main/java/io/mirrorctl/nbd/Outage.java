@@ -23,6 +23,7 @@ final class Outage {
   private final Duration limit;
 
   private long sinceNanos;
+  private Duration extension = Duration.ZERO;
   private IOException trouble;
   private Failure verdict;
 
@@ -45,6 +46,7 @@ final class Outage {
     long now = ticker.read();
     if (ofUse) {
       sinceNanos = now;
+      extension = Duration.ZERO;
     }
     for (NbdRequest request : left) {
       request.lost(now);
@@ -53,6 +55,14 @@ final class Outage {
         sinceNanos = request.lostAtNanos();
       }
     }
+  }
+
+  /**
+   * In this outage requests wait so much longer than the limit. Noticing early that a host is
+   * silent must not shorten the time that the host has to come back.
+   */
+  void extend(Duration by) {
+    extension = by;
   }
 
   /**
@@ -89,7 +99,7 @@ final class Outage {
         new Failure(
             silent ? IoFailure.TIMEOUT : IoFailure.GONE,
             "no working connection for %.1f s: %s"
-                .formatted(limit.toMillis() / 1e3, words(trouble)),
+                .formatted(limit.plus(extension).toMillis() / 1e3, words(trouble)),
             trouble);
     return true;
   }
@@ -101,7 +111,7 @@ final class Outage {
 
   /** When the requests that wait now are given up. */
   Deadline deadline() {
-    return new Deadline(ticker, sinceNanos + limit.toNanos());
+    return new Deadline(ticker, sinceNanos + limit.plus(extension).toNanos());
   }
 
   /** What went wrong last. */

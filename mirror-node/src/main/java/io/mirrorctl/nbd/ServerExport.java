@@ -44,6 +44,14 @@ record ServerExport(
       new BlockSizes(SectorRange.SECTOR_BYTES, 4096, Nbd.DEFAULT_MAX_PAYLOAD);
 
   /**
+   * Whether the client may reset a connection without harm: no old request is carried out after it
+   * was sent again, and the next session shows that no unflushed write was lost.
+   */
+  boolean toleratesResets() {
+    return endsSessions && storage.isPresent();
+  }
+
+  /**
    * The sizes to keep to where the server states these, all unsigned.
    *
    * @throws ProtocolViolation if no server could mean them

@@ -241,6 +241,17 @@ final class ServerLink {
     }
   }
 
+  /** See {@link io.mirrorctl.core.block.VolatileDevice#hurry}. */
+  void hurry() {
+    lock.lock();
+    try {
+      outage.extend(Duration.ZERO);
+      changed.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
   FenceCalls fences() {
     return fences;
   }
@@ -396,6 +407,9 @@ final class ServerLink {
       List<NbdRequest> left = ended.orphans();
       boolean ofUse = first || ended.answeredAny() || left.isEmpty();
       outage.sessionEnded(ofUse, left, ended.reason());
+      if (ofUse) {
+        outage.extend(ended.timeLeft());
+      }
       boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
       // our own servers end what they had before they take the next session
       doubt.sessionEnded(

@@ -207,6 +207,22 @@ class ClientPartsTest {
   }
 
   @Test
+  void anOutageThatWasNoticedEarlyLastsThatMuchLonger() {
+    Outage outage = outage();
+    outage.sessionEnded(true, List.of(), silent);
+    outage.extend(Duration.ofSeconds(28));
+    pass(37);
+    assertThat(outage.givesUp()).isFalse();
+    pass(1);
+    assertThat(outage.givesUp()).isTrue();
+    assertThat(outage.verdict().text()).isEqualTo("no working connection for 38.0 s: silent");
+    outage.connected();
+    outage.sessionEnded(true, List.of(), lost);
+    pass(10);
+    assertThat(outage.givesUp()).as("the next outage").isTrue();
+  }
+
+  @Test
   void aRequestThatEverySessionBreaksUnderWaitsNoLongerThanOthers() {
     Outage outage = outage();
     NbdRequest poison = NbdRequest.flush();

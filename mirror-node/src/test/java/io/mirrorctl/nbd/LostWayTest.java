@@ -2,6 +2,7 @@ package io.mirrorctl.nbd;
 
 import static io.mirrorctl.nbd.FencedServer.node;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.WriteOption;
@@ -13,6 +14,7 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
@@ -29,6 +31,10 @@ import org.junit.jupiter.api.io.TempDir;
 class LostWayTest {
   private static final int BLOCK = 512;
   private static final UUID DEVICE = new UUID(7, 8);
+
+  /** Requests have their whole timeout all the same, however soon the client notices the loss. */
+  private static final NbdClientConfig WITHOUT_RETRY =
+      NbdClientConfig.DEFAULT.sharedBy(node(1, 6)).withRetryLimit(Duration.ZERO);
 
   @TempDir Path directory;
   private final SimDisk disk = new SimDisk("disk", 8 << 20);
@@ -116,9 +122,7 @@ class LostWayTest {
     try (OtherHost host = OtherHost.start()) {
       server = new FencedServer(directory, disk).alsoAt(host.far());
       FencedServer there = host.call(server::start);
-      try (NbdDevice device =
-          NbdDevice.connect(
-              there.remoteUri(), NbdClientConfig.DEFAULT.sharedBy(node(1, 6)), Env.system())) {
+      try (NbdDevice device = NbdDevice.connect(there.remoteUri(), WITHOUT_RETRY, Env.system())) {
         write(device, 1);
         host.pullOut();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
@@ -138,9 +142,7 @@ class LostWayTest {
     try (OtherHost host = OtherHost.start()) {
       server = new FencedServer(directory, disk).alsoAt(host.far());
       FencedServer there = host.call(server::start);
-      try (NbdDevice device =
-          NbdDevice.connect(
-              there.remoteUri(), NbdClientConfig.DEFAULT.sharedBy(node(1, 6)), Env.system())) {
+      try (NbdDevice device = NbdDevice.connect(there.remoteUri(), WITHOUT_RETRY, Env.system())) {
         holdWrites();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         hold.awaitHeld(1);
@@ -153,6 +155,48 @@ class LostWayTest {
         written.get();
       }
     }
+  }
+
+  @Test
+  void requestsThatOthersWaitForFailAtTheRetryLimit() throws Exception {
+    try (OtherHost host = OtherHost.start()) {
+      server = new FencedServer(directory, disk).alsoAt(host.far());
+      NbdUri uri = host.call(server::start).remoteUri();
+      NbdClientConfig patient =
+          WITHOUT_RETRY.withTimeouts(Duration.ofSeconds(2), Duration.ofDays(1));
+      try (NbdDevice device = NbdDevice.connect(uri, patient, Env.system())) {
+        host.pullOut();
+        CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
+        Awaitility.await().until(() -> !device.isConnected());
+        device.hurry();
+        assertThatThrownBy(written::get).hasMessageContaining("no working connection");
+      }
+    }
+  }
+
+  /** It learns no storage id, so after a reset it would have to report unflushed writes as lost. */
+  @Test
+  void aClientThatIsNoNodeKeepsItsConnection(@TempDir Path elsewhere) throws Exception {
+    try (OtherHost host = OtherHost.start()) {
+      server = new FencedServer(directory, disk).alsoAt(host.far());
+      var second = new FencedServer(elsewhere, new SimDisk("other", 1 << 20)).alsoAt(host.far());
+      NbdUri own = host.call(server::start).remoteUri();
+      try (FencedServer other = host.call(second::start);
+          NbdDevice single = NbdDevice.connect(own, NbdClientConfig.DEFAULT.as("a"), Env.system());
+          NbdDevice witness = NbdDevice.connect(other.remoteUri(), WITHOUT_RETRY, Env.system())) {
+        write(single, 1);
+        host.pullOut();
+        CompletableFuture<Void> written =
+            CompletableFuture.runAsync(() -> write(single, 2), Env.system().io());
+        var _ = CompletableFuture.runAsync(() -> write(witness, 2), Env.system().io());
+        Awaitility.await().until(() -> !witness.isConnected());
+        host.plugIn();
+        written.get();
+        single.flush();
+        assertThat(single.status().reconnects()).isZero();
+      }
+    }
+    assertThat(disk.peek(0, BLOCK)).isEqualTo(block(2));
   }
 
   private static void write(NbdDevice to, int value) {

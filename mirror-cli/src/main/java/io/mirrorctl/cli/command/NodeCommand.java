@@ -141,7 +141,8 @@ final class NodeCommand extends DiskSubcommand {
       description =
           "If a disk has answered nothing for this time, the array continues without it: 30s if left"
               + " out, off for no limit. A shared array waits for 20s at most, then fails a local disk on"
-              + " all nodes. The last disk with all data is waited for without limit.")
+              + " all nodes. The last disk with all data never fails, but requests do if its server"
+              + " is silent for 60s or refuses connections for 30s.")
   private Optional<String> diskTimeout;
 
   @Mixin private ClusterOptions cluster;

@@ -179,9 +179,9 @@ final class MemberDevice implements VolatileDevice {
     return requests.owesAnswers();
   }
 
-  /** Whether it has answered everything, or does in some seconds, and is connected. */
+  /** Whether it has answered everything, or does in some seconds, is connected, and is wanted. */
   boolean hasAnswered() {
-    return isConnected() && requests.haveReturned();
+    return isConnected() && requests.haveReturned() && !isDismissed();
   }
 
   /** Who waits until this node's I/O has returned need not wait for what was sent to it. */
@@ -342,6 +342,13 @@ final class MemberDevice implements VolatileDevice {
   @Override
   public boolean isConnected() {
     return !(device instanceof VolatileDevice disk) || disk.isConnected();
+  }
+
+  @Override
+  public void hurry() {
+    if (device instanceof VolatileDevice disk) {
+      disk.hurry();
+    }
   }
 
   @Override

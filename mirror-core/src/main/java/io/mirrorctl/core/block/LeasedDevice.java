@@ -205,6 +205,13 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
   }
 
   @Override
+  public void hurry() {
+    if (device instanceof VolatileDevice disk) {
+      disk.hurry();
+    }
+  }
+
+  @Override
   public boolean isInDoubt() {
     return device instanceof VolatileDevice disk && disk.isInDoubt();
   }

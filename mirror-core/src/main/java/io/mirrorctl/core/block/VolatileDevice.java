@@ -39,6 +39,12 @@ public interface VolatileDevice extends BlockDevice {
    */
   default void answerWithin(Duration limit) {}
 
+  /**
+   * Other nodes may be waiting for its requests. If it has no connection now, they get no extra
+   * time for an outage that was noticed early. Does not wait.
+   */
+  default void hurry() {}
+
   /** Closes it, and tells the far side that this user does not come back. */
   default void detach() throws IOException {
     close();

@@ -32,6 +32,13 @@ final class MeteredDisk extends MeteredDevice implements VolatileDevice, Fencing
   }
 
   @Override
+  public void hurry() {
+    if (device() instanceof VolatileDevice disk) {
+      disk.hurry();
+    }
+  }
+
+  @Override
   public boolean isInDoubt() {
     return device() instanceof VolatileDevice disk && disk.isInDoubt();
   }
