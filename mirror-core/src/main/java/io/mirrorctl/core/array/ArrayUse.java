@@ -7,7 +7,6 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -35,6 +34,7 @@ final class ArrayUse {
   private final RedoReplay replay;
   private final UUID uuid;
   private final BitmapDaemon daemon;
+  private final TroubledMembers troubled;
   private long requests;
   private final Optional<OwnershipClaims> claims;
   private volatile Notices notices;
@@ -60,6 +60,7 @@ final class ArrayUse {
     this.replay = replay;
     this.uuid = assembly.identity().uuid();
     this.notices = new Notices(assembly.notices(), assembly.members());
+    this.troubled = new TroubledMembers(members, array.watch(), parts.env().ticker());
     this.daemon = new BitmapDaemon(this::look, parts.bitmap(), parts.env());
     this.claims = claims(parts.env());
   }
@@ -115,12 +116,7 @@ final class ArrayUse {
 
   /** What clients do not use is left to rest, unless it is known to be gone. */
   private void look() {
-    for (Leg leg : members.current().receiving()) {
-      if (leg.member().device().trouble().isPresent()) {
-        Legs.attempt(leg, one -> MemberMetadata.readSuperblock(one.member().device()))
-            .ifPresent(members::condemn);
-      }
-    }
+    troubled.look();
     long now = array.clientRequests();
     if (now == requests) {
       return;

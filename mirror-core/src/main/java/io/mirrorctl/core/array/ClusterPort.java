@@ -183,8 +183,8 @@ public interface ClusterPort {
     Set<Integer> suspects();
 
     /**
-     * No other node reaches them better: they failed for all, but for those that {@linkplain
-     * ArrayControl#isBack are back}.
+     * No other node reaches them better: they failed for all. Those that {@linkplain
+     * ArrayControl#isBack are back} are re-added afterwards.
      */
     void confirm(Set<Integer> numbers);
 

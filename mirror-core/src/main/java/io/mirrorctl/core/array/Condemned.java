@@ -65,18 +65,6 @@ final class Condemned {
         .findFirst();
   }
 
-  /** Those of them that were only silent have answered since. */
-  void acquit(MemberSet set, Set<Integer> numbers) {
-    for (Leg leg : set.legs()) {
-      if (numbers.contains(leg.member().devNumber())) {
-        verdicts.computeIfPresent(
-            leg.member(),
-            (_, verdict) ->
-                verdict.doubt() == Verdict.Doubt.SILENT ? verdict.acquitted(leg.state()) : verdict);
-      }
-    }
-  }
-
   /** These are not only suspect. */
   void confirm(Set<Integer> numbers) {
     verdicts.replaceAll(

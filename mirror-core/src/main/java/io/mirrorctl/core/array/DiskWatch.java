@@ -64,6 +64,11 @@ final class DiskWatch {
     return reads;
   }
 
+  /** How long a disk may answer nothing, while nobody is in a hurry. */
+  long limitNanos() {
+    return limitNanos;
+  }
+
   void judgedBy(Judge next) {
     judge = next;
   }

@@ -123,6 +123,16 @@ final class IoGate {
     }
   }
 
+  /** Whether somebody holds it, or waits for passes in order to. */
+  boolean isHeld() {
+    lock.lock();
+    try {
+      return holds > 0;
+    } finally {
+      lock.unlock();
+    }
+  }
+
   /** While it is held: returns when all passes have come back. */
   void awaitDrained() {
     lock.lock();

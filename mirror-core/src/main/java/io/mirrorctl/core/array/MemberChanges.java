@@ -1,7 +1,5 @@
 package io.mirrorctl.core.array;
 
-import static com.google.common.collect.ImmutableSet.toImmutableSet;
-
 import com.google.common.base.Ticker;
 import com.google.common.util.concurrent.MoreExecutors;
 import com.google.common.util.concurrent.Uninterruptibles;
@@ -23,6 +21,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
@@ -80,6 +79,8 @@ final class MemberChanges {
 
   /** A write has not reached every member since the last change; set inside the gate. */
   private volatile boolean missed;
+
+  private volatile Consumer<Member> whenBack = _ -> {};
 
   /**
    * @param fillsRoles whether spares take vacant roles
@@ -162,8 +163,8 @@ final class MemberChanges {
    * What is out there could change it at any later time. But a disk behind a network is more likely
    * to be cut off from this node alone, and others are asked.
    *
-   * @return false if it is that of the last in-sync member, which stays; but other nodes are not
-   *     kept waiting for it
+   * @return false if it is that of the last in-sync member, or all others are known to be gone: it
+   *     stays, but other nodes are not kept waiting for it
    */
   boolean silent(MemberDevice device, String cause) {
     if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
@@ -186,7 +187,7 @@ final class MemberChanges {
               suspect ? Doubt.SILENT : Doubt.NONE);
       if (leg.isPresent()) {
         Member member = leg.get().member();
-        if (!condemn(member, verdict)) {
+        if (isAwayWithAll(leg.get(), device) || !condemn(member, verdict)) {
           if (commits.isReading()) {
             device.giveUp(cause);
           }
@@ -216,6 +217,31 @@ final class MemberChanges {
         && !condemned.isOut(member)
         && condemned.othersRemain(current, member)
         && !condemned.othersRemain(proposed, member);
+  }
+
+  /**
+   * Lock held. Whether it counts as the last member, as all others with the data are known to be
+   * gone: none of them could record its loss.
+   */
+  private boolean isAwayWithAll(Leg leg, MemberDevice device) {
+    boolean stays =
+        leg.isInSync()
+            && !device.isDismissed()
+            && !condemned.isOut(leg.member())
+            && condemned.othersRemain(current, leg.member())
+            && !isAnyWellBut(leg.member());
+    if (stays) {
+      cluster.allFailed();
+    }
+    return stays;
+  }
+
+  /** Whether another in-sync member is in use and has no known trouble. */
+  boolean isAnyWellBut(Member member) {
+    return current.inSync().stream()
+        .map(Leg::member)
+        .anyMatch(
+            other -> other != member && !isCondemned(other) && other.device().trouble().isEmpty());
   }
 
   private Optional<Leg> legOf(MemberDevice device) {
@@ -536,22 +562,23 @@ final class MemberChanges {
    * take some seconds.
    */
   boolean isBack(int number) {
-    return locked(() -> condemned.silent(number)).filter(Member::hasAnswered).isPresent();
+    return back(number).isPresent();
   }
 
-  /**
-   * These members failed for all nodes. But those that {@linkplain #isBack are back} go on, and get
-   * what was not sent to them meanwhile.
-   */
+  private Optional<Member> back(int number) {
+    return locked(() -> condemned.silent(number)).filter(Member::hasAnswered);
+  }
+
+  /** These members failed for all nodes. Those that {@linkplain #isBack are back} are reported. */
   void judge(Set<Integer> numbers) {
-    Set<Integer> back = numbers.stream().filter(this::isBack).collect(toImmutableSet());
-    lock.lock();
-    try {
-      condemned.acquit(current, back);
-      confirm(numbers);
-    } finally {
-      lock.unlock();
-    }
+    List<Member> back = numbers.stream().flatMap(number -> back(number).stream()).toList();
+    confirm(numbers);
+    back.forEach(whenBack);
+  }
+
+  /** The listener gets members that are being failed though they are back. It must not wait. */
+  void whenBack(Consumer<Member> listener) {
+    whenBack = listener;
   }
 
   private void confirm(Set<Integer> numbers) {

@@ -23,6 +23,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 
 /**
  * Disk management of one array: add, fail, remove, re-add, replace, grow. Disks are named as in
@@ -219,12 +220,21 @@ public final class Members {
    * and nothing is written to it.
    */
   public void reAdd(String disk) throws IOException {
+    reAdd(disk, () -> false);
+  }
+
+  /**
+   * The same, unless it is no longer wanted.
+   *
+   * @param isObsolete asked while no other node can change the set
+   */
+  void reAdd(String disk, BooleanSupplier isObsolete) throws IOException {
     lock.lock();
     try {
       array.checkWritable();
       Leg leg = findFaulty(disk);
       Candidate same = DiskProof.read(leg.member(), members.current());
-      array.change(returns.step(same, leg.member()));
+      var _ = members.change(returns.step(same, leg.member()), isObsolete);
     } finally {
       lock.unlock();
     }

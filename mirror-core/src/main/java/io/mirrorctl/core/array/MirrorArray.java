@@ -142,6 +142,7 @@ public final class MirrorArray implements Closeable {
     this.scrubbing = new Scrubbing(parts, repair);
     this.sync = new SyncWork(parts, new RangeCopy(parts, repair), storage);
     this.disks = new Members(members, this, cluster, env);
+    members.whenBack(member -> new AutomaticReAdd(member, this, parts).begin());
     this.note = new ArrayNote(this, parts, assembly.identity().uuid());
     this.use = new ArrayUse(this, parts, superblocks, proposed, replay, assembly);
     boolean isAlone = !cluster.isShared() && !options.readOnly();
@@ -154,8 +155,12 @@ public final class MirrorArray implements Closeable {
 
   /** The last in-sync member is waited for; but not when the array is closed. */
   void silent(MemberDevice device, String cause) {
-    if (!members.silent(device, cause) && watch.isClosing() && !cluster.isShared()) {
+    boolean stays = !members.silent(device, cause);
+    if (stays && watch.isClosing() && !cluster.isShared()) {
       device.giveUp(cause);
+    }
+    if (cluster.isShared() && (!stays || gate.isHeld())) {
+      device.hurry(); // a node that keeps others waiting for 35 s halts
     }
   }
 

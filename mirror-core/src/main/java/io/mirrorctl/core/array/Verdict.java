@@ -29,12 +29,7 @@ record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Dou
     if (!failure.isLossOnly()) {
       return new MemberState.Faulty(failure.cause().getMessage());
     }
-    return incomplete(failure.leg().state());
-  }
-
-  /** What a member becomes that goes on without some writes. */
-  private static MemberState incomplete(MemberState now) {
-    return switch (now) {
+    return switch (failure.leg().state()) {
       case MemberState.InSync _ -> new MemberState.Recovering(0, true, false);
       case MemberState.Recovering r -> new MemberState.Recovering(0, r.byBitmap(), r.replacement());
       case MemberState.Spare spare -> spare;
@@ -53,11 +48,6 @@ record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Dou
   /** Whether others may be well with it. */
   boolean isSuspect() {
     return doubt != Doubt.NONE;
-  }
-
-  /** It has answered since: the member goes on, without what was not sent to it meanwhile. */
-  Verdict acquitted(MemberState now) {
-    return of(incomplete(now));
   }
 
   /** Whether it goes on as before, but for what it logs as bad. */

@@ -64,6 +64,7 @@ final class DiskSharers implements AutoCloseable {
   private final NodeLock token = new NodeLock();
   private final NodeLock resync = new NodeLock();
   private final AtomicInteger resyncsBegun = new AtomicInteger();
+  private final AtomicInteger refusals = new AtomicInteger();
   private volatile Steps steps = (_, _) -> {};
 
   /** Whether a node that fails to use a member looks at it before it is failed for all. */
@@ -118,6 +119,15 @@ final class DiskSharers implements AutoCloseable {
 
   int resyncsBegun() {
     return resyncsBegun.get();
+  }
+
+  /** A node has refused a disk that was to come in. */
+  void refused() {
+    refusals.incrementAndGet();
+  }
+
+  int refusals() {
+    return refusals.get();
   }
 
   synchronized List<TestNode> nodes() {

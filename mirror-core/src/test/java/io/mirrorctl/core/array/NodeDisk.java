@@ -34,6 +34,7 @@ final class NodeDisk implements VolatileDevice {
   private volatile IoFailure broken;
   private volatile long sizeBytes;
   private volatile boolean remote;
+  private volatile boolean hurried;
   private volatile @Nullable Admission admission;
 
   /**
@@ -57,6 +58,15 @@ final class NodeDisk implements VolatileDevice {
   @Override
   public boolean isRemote() {
     return remote;
+  }
+
+  @Override
+  public void hurry() {
+    hurried = true;
+  }
+
+  boolean wasHurried() {
+    return hurried;
   }
 
   @Override

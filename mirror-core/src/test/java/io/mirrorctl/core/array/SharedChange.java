@@ -46,6 +46,7 @@ final class SharedChange {
           if (!other.isDead()) { // else its answer does not count
             asked.forEach(node -> node.control().withdraw());
             change.refused(other.slot(), e.getMessage());
+            cluster.refused();
             return false;
           }
         }

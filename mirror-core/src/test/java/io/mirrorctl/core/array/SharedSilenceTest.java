@@ -14,6 +14,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
@@ -74,19 +75,23 @@ class SharedSilenceTest {
     return write;
   }
 
-  /** No node has ever failed it. */
+  /** It was failed once, and has come back without an operator. */
   private void assertFilled() throws Exception {
+    for (TestNode node : cluster.nodes()) {
+      awaitThat(
+          "it is re-added", () -> node.isDead() || node.state(1) instanceof MemberState.InSync);
+    }
     awaitInSync(one);
     for (TestNode node : cluster.nodes()) {
       assertThat(node.causeOfDeath()).isNull();
       assertThat(node.state(1)).isInstanceOf(MemberState.InSync.class);
     }
-    assertThat(failures).isEmpty();
+    assertThat(failures).hasSize(1);
     assertEqual(disks);
   }
 
   @Test
-  void aDiskThatHasAnsweredEverythingStaysAndGetsWhatWasWrittenWithoutIt() throws Exception {
+  void aDiskThatHasAnsweredEverythingComesBackAndGetsWhatWasWrittenWithoutIt() throws Exception {
     long data = ArrayRig.dataStart(disks.get(0));
     var other = new CompletableFuture<Void>();
     finish(
@@ -101,13 +106,50 @@ class SharedSilenceTest {
     assertThat(two.read(4L * CHUNK, CHUNK)).isEqualTo(filled(2));
   }
 
+  /** That node has not connected again yet. */
+  @Test
+  void aNodeThatStillHasAWriteOutGoesOnAndTheDiskComesBackAfterThatWrite() throws Exception {
+    two.write(4L * CHUNK, 1, CHUNK); // sets the bit
+    var parked = new SharedRig.Stop(disks.get(1), two.disk(1).remote(), 4L * CHUNK, CHUNK);
+    CompletableFuture<Void> other = start(() -> two.write(4L * CHUNK, 2, CHUNK));
+    parked.awaitReached();
+    try {
+      finish(writeToASilentDisk(() -> {}));
+      assertThat(two.causeOfDeath()).isNull();
+      finish(other);
+      two.write(4L * CHUNK, 3, CHUNK);
+      awaitThat("a re-add is refused", () -> cluster.refusals() > 0);
+      assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
+    } finally {
+      parked.go();
+    }
+    assertFilled();
+    assertThat(one.read(4L * CHUNK, CHUNK)).isEqualTo(filled(3));
+  }
+
   /** Its host was started anew: that takes longer than the array waits. */
   @Test
-  void aDiskThatHasLostWhatWasNotFlushedStaysToo() throws Exception {
+  void aDiskThatHasLostWhatWasNotFlushedComesBackToo() throws Exception {
     finish(
         writeToASilentDisk(
             () -> cluster.nodes().forEach(node -> node.disk(1).breaks(IoFailure.VOLATILE_LOSS))));
     assertFilled();
+  }
+
+  @Test
+  void onlyTheLastDiskGetsExtraTimeAndOnlyWhileNoOtherNodeWaits() throws Exception {
+    var last = (MemberDevice) one.array().memberSet().inSync().getFirst().member().device();
+    finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
+    assertThat(one.disk(1).wasHurried()).isTrue();
+
+    one.array().change(set -> set); // after the change that has failed the other disk
+    one.array().silent(last, "test");
+    assertThat(one.disk(0).wasHurried()).isFalse();
+
+    one.control().hold(Set.of(), false);
+    one.array().silent(last, "test");
+    one.control().resume();
+    assertThat(one.disk(0).wasHurried()).isTrue();
   }
 
   @Test
