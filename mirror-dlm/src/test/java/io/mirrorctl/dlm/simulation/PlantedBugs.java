@@ -341,7 +341,7 @@ final class PlantedBugs {
               "back",
               "a disk is taken back while what it was sent before it failed is still out",
               "core/array/DiskRequests",
-              "if (!returnsSoon(pulse::changes) || isInDoubt()) { throw stillOut(); }",
+              "if (!returns(pulse::changes, SOON_NANOS) || isInDoubt()) { throw stillOut(); }",
               ""),
           bug(
               "stopped",
