@@ -104,7 +104,7 @@ class TroubledMembersTest {
 
   /** The tick itself runs on the test's thread. */
   private void execute(Runnable task) {
-    if (ticking && Thread.currentThread() == test) {
+    if (ticking && Thread.currentThread().equals(test)) {
       ticking = false;
       task.run();
     } else {
