@@ -196,6 +196,7 @@ final class ExtendedCopy {
     byte[] types = {CopyList.BLOCK_TO_BLOCK, (byte) CopyList.IDENTIFICATION};
     ByteBuffer data = ByteBuffer.allocate(44 + types.length);
     data.putInt(0, data.limit() - Integer.BYTES);
+    data.put(4, (byte) 1); // SNLID: a list needs no identifier
     data.putShort(8, (short) CopyList.MOST_UNITS).putShort(10, (short) CopyList.MOST_SEGMENTS);
     data.putInt(12, CopyList.MOST_BYTES);
     data.putInt(16, 0xffff * task.unit().blockSize()); // of a segment

@@ -254,6 +254,7 @@ class ExtendedCopyTest {
     ByteBuffer limits =
         ByteBuffer.wrap(Initiator.bytes(initiator.run("84 03 00 00000000000000 00000400 00 00")));
     assertThat(limits.getInt(0)).isEqualTo(limits.limit() - 4);
+    assertThat(limits.get(4)).as("SNLID").isEqualTo((byte) 1);
     assertThat(limits.getShort(8)).isEqualTo((short) 16);
     assertThat(limits.getShort(10)).isEqualTo((short) 16);
     assertThat(limits.getInt(12)).isEqualTo(1024);
