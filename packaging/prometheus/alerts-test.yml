@@ -15,6 +15,7 @@ tests:
       - {series: 'mirrorctl_cluster_joined{instance="a:9809", cluster="c"}', values: 1x480}
       - {series: 'mirrorctl_cluster_lease_remaining_seconds{instance="a:9809", cluster="c"}', values: 4x480}
       - {series: 'mirrorctl_cluster_node_up{instance="a:9809", cluster="c", node="n1"}', values: 1x480}
+      - {series: 'mirrorctl_cluster_heads_without_address{instance="a:9809", cluster="c"}', values: 0x480}
       - {series: 'mirrorctl_disk_read_errors_total{instance="a:9809", array="vol", disk="/a"}', values: 3x480}
       - {series: 'mirrorctl_disk_request_duration_seconds_bucket{instance="a:9809", array="vol", disk="/a", request="read", le="0.01"}', values: 0+100x480}
       - {series: 'mirrorctl_disk_request_duration_seconds_bucket{instance="a:9809", array="vol", disk="/a", request="read", le="+Inf"}', values: 0+100x480}
@@ -26,6 +27,7 @@ tests:
       - {eval_time: 2h, alertname: MirrorLeaseOver}
       - {eval_time: 2h, alertname: MirrorNodeSilent}
       - {eval_time: 2h, alertname: MirrorNodeDown}
+      - {eval_time: 2h, alertname: MirrorOnePath}
       - {eval_time: 2h, alertname: MirrorArrayDegraded}
       - {eval_time: 2h, alertname: MirrorDiskReadErrors}
       - {eval_time: 2h, alertname: MirrorDiskSlow}
@@ -94,6 +96,22 @@ tests:
           - exp_labels: {severity: warning, job: mirrorctl, instance: "c:9809"}
             exp_annotations:
               summary: c:9809 does not answer Prometheus
+
+  - name: two heads listen at every address, and get their own one after the other
+    interval: 15s
+    input_series:
+      - {series: 'mirrorctl_cluster_heads_without_address{instance="a:9809", cluster="c"}', values: 0 2x8 1x8 0x8}
+      - {series: 'mirrorctl_cluster_heads_without_address{instance="b:9809", cluster="c"}', values: 0 2x8 1x8 0x8}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MirrorOnePath}
+      - eval_time: 4m
+        alertname: MirrorOnePath
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: iSCSI hosts of cluster c may find only one path
+              description: mirrorctl ha status names the nodes that need an address of their own in --iscsi.
+      - {eval_time: 5m, alertname: MirrorOnePath}
 
   - name: ZooKeeper is away, and then the node is out of its cluster
     interval: 15s

@@ -53,6 +53,14 @@ groups:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} died and is not back"
           description: "If it is gone for good: mirrorctl eject {{ $labels.node }}"
 
+      - alert: MirrorOnePath
+        expr: max by (cluster) (mirrorctl_cluster_heads_without_address) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "iSCSI hosts of cluster {{ $labels.cluster }} may find only one path"
+          description: "mirrorctl ha status names the nodes that need an address of their own in --iscsi."
+
       - alert: MirrorArrayDegraded
         expr: mirrorctl_array_degraded == 1
         for: 1m

@@ -1,6 +1,9 @@
 package io.mirrorctl.iscsi;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.google.common.base.Ascii;
+import com.google.common.base.CharMatcher;
 import java.util.regex.Pattern;
 
 /**
@@ -18,7 +21,31 @@ public final class IscsiName {
               + "|eui\\.[0-9a-f]{16}"
               + "|naa\\.([0-9a-f]{16}|[0-9a-f]{32})");
 
+  /** QEMU appends the name of a guest to this, whatever signs that has. */
+  private static final String QEMU = "iqn.2008-11.org.linux-kvm:";
+
+  private static final CharMatcher PLAIN =
+      CharMatcher.inRange('a', 'z').or(CharMatcher.inRange('0', '9')).or(CharMatcher.anyOf("_.:-"));
+
   private IscsiName() {}
+
+  /**
+   * As {@link #of}, for an initiator. In the name of a QEMU guest, each byte that no iSCSI name has
+   * becomes an underscore and two hex digits: "win server" is {@code win_20server}. So the name is
+   * one word everywhere, and nodes of earlier releases can read the records that have it.
+   */
+  public static String ofInitiator(String text) {
+    String name = Ascii.toLowerCase(text);
+    if (!name.startsWith(QEMU)) {
+      return of(text);
+    }
+    var plain = new StringBuilder();
+    for (byte one : name.getBytes(UTF_8)) {
+      char sign = (char) Byte.toUnsignedInt(one);
+      plain.append(PLAIN.matches(sign) ? String.valueOf(sign) : "_%02x".formatted(one));
+    }
+    return of(plain.toString());
+  }
 
   /**
    * Checks a name, and gives it in the form in which equal names are the same text.

@@ -105,12 +105,16 @@ final class Login {
   }
 
   /**
-   * The name that the initiator gave, for people: no longer than a right one, and with a question
-   * mark for each sign that none has; empty if it gave none.
+   * The name of the initiator, for people. A wrong one is cut to the length of a right one, and has
+   * a question mark for each sign that none has; empty if it gave none.
    */
   String initiator() {
     String name = given.getOrDefault("InitiatorName", "");
-    return FOREIGN.replaceFrom(Ascii.truncate(name, IscsiName.MOST_BYTES, "..."), '?');
+    try {
+      return IscsiName.ofInitiator(name);
+    } catch (IllegalArgumentException e) {
+      return FOREIGN.replaceFrom(Ascii.truncate(name, IscsiName.MOST_BYTES, "..."), '?');
+    }
   }
 
   private void checkHeader(LoginRequest request) throws LoginRefusal {
@@ -176,6 +180,10 @@ final class Login {
     var port = new InitiatorPort(initiator, request.isid());
     List<Offer> offers = targets.offersFor(initiator);
     String type = keys.getOrDefault("SessionType", "Normal");
+    Optional<String> outage = targets.outage(); // after the offers, which it may have emptied
+    if (outage.isPresent()) {
+      throw new LoginRefusal(SERVICE_UNAVAILABLE, outage.get());
+    }
     if (type.equals("Discovery")) {
       List<Chap> chaps = offers.stream().flatMap(one -> one.chap().stream()).distinct().toList();
       return new Peer(port, Optional.empty(), new Authentication(chaps, false, random));
@@ -208,9 +216,11 @@ final class Login {
 
   private static String checked(String name) throws LoginRefusal {
     try {
-      return IscsiName.of(name);
+      return IscsiName.ofInitiator(name);
     } catch (IllegalArgumentException e) {
-      throw new LoginRefusal(INITIATOR_ERROR, "that is no iSCSI name");
+      throw new LoginRefusal(
+          INITIATOR_ERROR,
+          "that is no iSCSI name; give the host one such as iqn.2026-01.com.example:host1 (QEMU: initiator-name)");
     }
   }
 

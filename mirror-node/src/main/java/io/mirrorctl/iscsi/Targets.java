@@ -23,6 +23,11 @@ public interface Targets {
     return false;
   }
 
+  /** Why no initiator can log in at the moment, not even for discovery; it should try again. */
+  default Optional<String> outage() {
+    return Optional.empty();
+  }
+
   /**
    * A target for one initiator.
    *

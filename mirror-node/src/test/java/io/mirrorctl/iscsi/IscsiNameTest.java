@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class IscsiNameTest {
@@ -24,6 +25,17 @@ class IscsiNameTest {
       })
   void namesOfRealInitiatorsAreNames(String name) {
     assertThat(IscsiName.of(name)).isEqualTo(name);
+    assertThat(IscsiName.ofInitiator(name)).isEqualTo(name);
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      value = {"Win Server|win_20server", "db,i,0x1|db_2ci_2c0x1", "büro (2)|b_c3_bcro_20_282_29"})
+  void anyNameOfAQemuGuestBecomesAnOrdinaryName(String guest, String plain) {
+    String qemu = "iqn.2008-11.org.linux-kvm:";
+    assertThat(IscsiName.ofInitiator(qemu + guest)).isEqualTo(qemu + plain);
+    assertThat(IscsiName.ofInitiator(qemu + plain)).isEqualTo(qemu + plain);
   }
 
   @Test
@@ -49,6 +61,8 @@ class IscsiNameTest {
         "naa.62004567ba64678d01234567"
       })
   void whatIsNoNameIsRefusedWithAnExample(String text) {
+    assertThatThrownBy(() -> IscsiName.ofInitiator(text))
+        .isInstanceOf(IllegalArgumentException.class);
     assertThatThrownBy(() -> IscsiName.of(text))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("such as iqn.2026-01.com.example:disks");

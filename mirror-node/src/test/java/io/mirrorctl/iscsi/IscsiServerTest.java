@@ -3,19 +3,24 @@ package io.mirrorctl.iscsi;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import com.google.common.io.Closer;
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.Received;
 import io.mirrorctl.iscsi.RawInitiator.Sent;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.NexusSession;
 import io.mirrorctl.scsi.Refusal;
 import io.mirrorctl.scsi.ScsiTarget;
+import java.net.NetworkInterface;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -74,6 +79,31 @@ class IscsiServerTest {
     assertThat(portal.server.traffic())
         .containsExactly(
             Map.entry(TestPortal.TARGET, new TargetTraffic(3, data.length, data.length)));
+  }
+
+  @Test
+  void takesMoreThan64SessionsByDefault() throws Exception {
+    try (Closer all = Closer.create()) {
+      for (int isid = 1; isid <= 65; isid++) {
+        all.register(RawInitiator.login(portal.address(), isid));
+      }
+      assertThat(portal.server.sessions()).hasSize(65);
+    }
+  }
+
+  @Test
+  void servesOverIpv6AndAnnouncesThatAddress() throws Exception {
+    assumeTrue(
+        NetworkInterface.getByInetAddress(InetAddresses.forString("::1")) != null, "no IPv6 here");
+    IscsiConfig six = IscsiConfig.on(new Endpoint.Tcp("::1", 0));
+    try (TestPortal other = TestPortal.of(disk, _ -> six, SteadyTime.env());
+        RawInitiator initiator = RawInitiator.connect("::1", other.address())) {
+      assertThat(initiator.tryLogin(1).u16(36)).isZero();
+      Sent question = new Sent(0x44).u32(16, 77).u32(20, -1).data("SendTargets=\0".getBytes(UTF_8));
+      assertThat(initiator.ask(question).text()).contains("TargetAddress=[::1]:3260,1");
+      assertThat(initiator.ask(initiator.read(0, 1)).u8(3)).as("a new session").isEqualTo(2);
+      assertThat(initiator.ask(initiator.read(0, 1)).bytes()).hasSize(512);
+    }
   }
 
   @Test

@@ -185,6 +185,25 @@ class LoginTest {
     assertRefused(status, "stage");
   }
 
+  @ParameterizedTest
+  @CsvSource({
+    "host, TargetName=iqn.2026-01.com.example:disks",
+    "host, TargetName=iqn.2026-01.com.example:away",
+    "other, TargetName=iqn.2026-01.com.example:disks",
+    "host, SessionType=Discovery",
+    "other, SessionType=Discovery"
+  })
+  void inAnOutageEveryInitiatorIsToTryLaterForThatReason(String host, String wish) {
+    TestTargets targets = TestTargets.offering(Optional.empty());
+    targets.outage = Optional.of("ZooKeeper is away");
+    var late = new LoginDialog(targets);
+
+    late.say(OPERATIONAL_TO_FULL, "InitiatorName=iqn.1993-08.org.debian:01:" + host, wish);
+
+    assertThat(late.last().status().code()).isEqualTo(0x0301);
+    assertThat(late.last().reason()).isEqualTo("ZooKeeper is away");
+  }
+
   @Test
   void aStageDoesNotComeBack() {
     dialog.say(SECURITY_TO_OPERATIONAL, names());

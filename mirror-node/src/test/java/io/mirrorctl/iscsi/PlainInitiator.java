@@ -35,7 +35,19 @@ public final class PlainInitiator implements Closeable {
 
   /** Logs in, always as the same initiator port. */
   public static PlainInitiator login(Endpoint portal) throws IOException {
-    return new PlainInitiator(RawInitiator.login(portal, 1));
+    return login(portal, 1);
+  }
+
+  /** Logs in as one of many initiator ports. */
+  public static PlainInitiator login(Endpoint portal, int isid) throws IOException {
+    return new PlainInitiator(RawInitiator.login(portal, isid));
+  }
+
+  /** Tries to log in, and hangs up; returns the status, as 0x0301. */
+  public static int loginStatus(Endpoint portal, int isid) throws IOException {
+    try (RawInitiator raw = RawInitiator.connect(portal)) {
+      return raw.tryLogin(isid).u16(36);
+    }
   }
 
   /** Ends with an exception when the target wants the session to end. */

@@ -14,6 +14,9 @@ final class TestTargets implements Targets {
 
   private final Map<String, List<Offer>> offers = new HashMap<>();
 
+  /** What {@link #outage()} answers. */
+  Optional<String> outage = Optional.empty();
+
   /** Offers a target on one portal. */
   static TestTargets offering(Optional<Chap> chap) {
     return new TestTargets().to(HOST, offer(DISKS, chap));
@@ -34,6 +37,11 @@ final class TestTargets implements Targets {
   @Override
   public boolean isAway(String target, String initiator) {
     return target.equals(AWAY) && initiator.equals(HOST);
+  }
+
+  @Override
+  public Optional<String> outage() {
+    return outage;
   }
 
   @Override

@@ -355,6 +355,9 @@ class JointOutcomesTest {
         initiator.write(3, 1);
         hosts.stopZooKeeper();
         await().atMost(GiveUp.AFTER).until(() -> waitsForItsLease(a));
+        assertThat(PlainInitiator.loginStatus(a.awaitPortal(), 2))
+            .as("try later")
+            .isEqualTo(0x0301);
         var answer = new FutureTask<>(() -> initiator.read(3));
         Thread _ = Thread.ofVirtual().start(answer);
 

@@ -26,13 +26,13 @@ class ConnectedInitiatorTest {
   @TempDir private Path directory;
 
   /** A program that keeps its session until it is told to end. */
-  private static Process connect(NodeRig node) throws IOException {
+  private static Process connect(NodeRig node, String initiator) throws IOException {
     String lun =
         """
         json:{"driver":"raw","file":{"driver":"iscsi","transport":"tcp","portal":"%s",
         "target":"%s","lun":0,"initiator-name":"%s"}}\
         """
-            .formatted(node.node().iscsiAddresses().getFirst(), DISKS, HOST)
+            .formatted(node.node().iscsiAddresses().getFirst(), DISKS, initiator)
             .replace("\n", "");
     try {
       return new ProcessBuilder("qemu-io", "-f", "raw", lun).redirectErrorStream(true).start();
@@ -66,7 +66,7 @@ class ConnectedInitiatorTest {
       assertThat(node.run("target", "create", DISKS).code()).isZero();
       assertThat(node.run("target", "map", DISKS, "m").code()).isZero();
       assertThat(node.run("target", "allow", DISKS, HOST).code()).isZero();
-      Process program = connect(node);
+      Process program = connect(node, HOST);
       try (BufferedReader output =
           new BufferedReader(new InputStreamReader(program.getInputStream(), UTF_8))) {
         assertThat(ask(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
@@ -92,6 +92,30 @@ class ConnectedInitiatorTest {
         await().until(() -> events.contains("session-lost"));
         await().until(() -> events.contains("login-refused")); // it tries again
         assertThat(node.run("stop", "m").err()).isEmpty();
+      } finally {
+        program.destroyForcibly().waitFor();
+      }
+    }
+  }
+
+  @Test
+  void aGuestWithABlankInItsNameIsAllowedAndLogsIn() throws Exception {
+    String guest = "iqn.2008-11.org.linux-kvm:Win Server";
+    String shown = "iqn.2008-11.org.linux-kvm:win_20server";
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      var events = new LinkedBlockingQueue<String>();
+      Closeable _ = node.node().listen(event -> events.add(event.message()));
+      assertThat(node.run("target", "create", DISKS).code()).isZero();
+      assertThat(node.run("target", "map", DISKS, "m").code()).isZero();
+      assertThat(connect(node, guest).waitFor()).isNotZero();
+      await().until(() -> events.stream().anyMatch(one -> one.endsWith(DISKS + " " + shown)));
+
+      assertThat(node.run("target", "allow", DISKS, guest).out()).startsWith(shown + " may");
+      Process program = connect(node, guest);
+      try (BufferedReader output =
+          new BufferedReader(new InputStreamReader(program.getInputStream(), UTF_8))) {
+        assertThat(ask(program, output, "write -P 7 1M 64k")).contains("wrote 65536/65536");
       } finally {
         program.destroyForcibly().waitFor();
       }

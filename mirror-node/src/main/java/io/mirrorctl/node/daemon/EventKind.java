@@ -79,14 +79,19 @@ public enum EventKind {
       Severity.WARNING,
       "For 2 s this node has not been connected to `node` over their interlink. `message` says why.",
       "node"),
+  ONE_PATH(
+      Severity.WARNING,
+      "`node` serves iSCSI targets with other nodes, but has no address of its own. Hosts may find"
+          + " only one path.",
+      "node"),
   LOGIN_REFUSED(
       Severity.WARNING,
       "An iSCSI initiator was refused. `message` says which, from where, and why. At most once a"
-          + " minute for each."),
+          + " minute for each, and for 32 initiators; \"N more\" counts the rest."),
   SESSION_LOST(
       Severity.WARNING,
-      "An iSCSI session ended without a logout. `message` says whose, and why. At most once a minute"
-          + " for each."),
+      "An iSCSI session ended without a logout. `message` says whose, and why. Limited like"
+          + " `login-refused`."),
   EVENTS_LOST(
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 

@@ -5,6 +5,7 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
@@ -32,6 +33,8 @@ final class HeadNews {
 
   private Instant metSince = Instant.MIN;
 
+  private List<String> withoutAddress = List.of();
+
   HeadNews(EventFeed events) {
     this.events = events;
   }
@@ -54,6 +57,16 @@ final class HeadNews {
     now.link()
         .ifPresent(
             link -> look(link, isInReserve ? Optional.empty() : link.node().or(() -> other(now))));
+  }
+
+  /** To be called again and again, with the heads that have no address of their own now. */
+  void lookAtPaths(List<String> nodes) {
+    for (String node : nodes) {
+      if (!withoutAddress.contains(node)) {
+        tell(Level.WARNING, NodeEvent.onePath(events.clock().instant(), node));
+      }
+    }
+    withoutAddress = nodes;
   }
 
   private static Optional<String> other(HeadsStatus now) {

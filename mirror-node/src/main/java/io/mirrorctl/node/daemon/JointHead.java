@@ -135,6 +135,7 @@ final class JointHead {
       while (!rests(LOOK)) {
         joint.look();
         news.look(targets.heads(), joint.isInReserve());
+        news.lookAtPaths(targets.headsWithoutAddress());
       }
     } finally {
       targets.leave();

@@ -97,6 +97,12 @@ public final class Metric {
       gauge("cluster_epoch", "Number of the cluster's current view.", "cluster");
   static final Metric CLUSTER_NODES =
       gauge("cluster_nodes", "Nodes of the cluster by state.", "cluster", "state");
+  static final Metric CLUSTER_HEADS_WITHOUT_ADDRESS =
+      gauge(
+          "cluster_heads_without_address",
+          "Nodes that serve iSCSI targets with others, but have no address of their own. Above 0,"
+              + " hosts may find only one path.",
+          "cluster");
   static final Metric CLUSTER_NODE_UP =
       gauge(
           "cluster_node_up",

@@ -249,6 +249,16 @@ public record NodeEvent(
     return node(time, array, EventKind.MASTER_CHANGED, node, "is its master now");
   }
 
+  /** Other heads cannot announce this one to hosts. */
+  static NodeEvent onePath(Instant time, String node) {
+    return node(
+        time,
+        "",
+        EventKind.ONE_PATH,
+        node,
+        "listens at every address, so hosts may find only one path; start it with an address of its own in --iscsi");
+  }
+
   /** Another head is in the cluster, and cannot be asked to carry out commands. */
   static NodeEvent interlinkDown(Instant time, String node, String reason) {
     return node(

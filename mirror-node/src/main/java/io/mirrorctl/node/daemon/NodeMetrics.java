@@ -175,6 +175,10 @@ final class NodeMetrics {
         Metric.CLUSTER_LEASE_REMAINING,
         look.flatMap(ClusterLook::lease).map(ClusterLook.LeaseLook::leftMillis).orElse(0L) / 1000.0,
         cluster);
+    to.add(
+        Metric.CLUSTER_HEADS_WITHOUT_ADDRESS,
+        targets.map(all -> all.headsWithoutAddress().size()).orElse(0),
+        cluster);
     look.flatMap(ClusterLook::view).ifPresent(view -> addView(view, cluster, to));
   }
 

@@ -71,7 +71,7 @@ final class NodeService {
     this.scans = scans;
     this.events = events;
     this.insight = insight;
-    this.troubles = new Troubles(arrays, scans, slots, env.wallClock());
+    this.troubles = new Troubles(arrays, scans, slots, targets, env.wallClock());
     this.config = config;
     this.endIscsi = endIscsi;
     this.env = env;

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.targets.NodeTargets;
 import java.io.IOException;
 import java.time.Instant;
 import java.time.InstantSource;
@@ -23,12 +24,19 @@ final class Troubles {
   private final NodeArrays arrays;
   private final Scans scans;
   private final SlotNames nodes;
+  private final Optional<NodeTargets> targets;
   private final InstantSource clock;
 
-  Troubles(NodeArrays arrays, Scans scans, SlotNames nodes, InstantSource clock) {
+  Troubles(
+      NodeArrays arrays,
+      Scans scans,
+      SlotNames nodes,
+      Optional<NodeTargets> targets,
+      InstantSource clock) {
     this.arrays = arrays;
     this.scans = scans;
     this.nodes = nodes;
+    this.targets = targets;
     this.clock = clock;
   }
 
@@ -39,7 +47,10 @@ final class Troubles {
             arrays.all().stream().flatMap(array -> of(array).stream()),
             arrays.away().stream().map(this::away),
             scans.missing().stream()
-                .map(array -> waiting(array.name(), scans.reason(array.name()).orElse(""))))
+                .map(array -> waiting(array.name(), scans.reason(array.name()).orElse(""))),
+            targets.stream()
+                .flatMap(all -> all.headsWithoutAddress().stream())
+                .map(node -> NodeEvent.onePath(clock.instant(), node)))
         .flatMap(troubles -> troubles)
         .map(NodeEvent::asState)
         .toList();

@@ -49,10 +49,23 @@ record Heads(SortedMap<Integer, Head> all) {
 
   /** The names of those that serve now. */
   List<String> names() {
+    return serving().map(HeadEntry::node).toList();
+  }
+
+  /**
+   * The names of those that serve beside others and listen at every address, so that the others
+   * cannot announce them to hosts.
+   */
+  List<String> withoutAddress() {
+    return serving().count() < 2
+        ? List.of()
+        : serving().filter(entry -> entry.addresses().isEmpty()).map(HeadEntry::node).toList();
+  }
+
+  private Stream<HeadEntry> serving() {
     return all.values().stream()
         .filter(head -> head.isUp() && !head.entry().portals().isEmpty())
-        .map(head -> head.entry().node())
-        .toList();
+        .map(Head::entry);
   }
 
   /**

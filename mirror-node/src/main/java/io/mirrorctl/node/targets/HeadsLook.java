@@ -91,12 +91,7 @@ final class HeadsLook {
 
   /** Names heads without an address of their own: a host hears of them from nobody else. */
   private Optional<String> untold() {
-    List<String> nodes =
-        living()
-            .map(Heads.Head::entry)
-            .filter(entry -> entry.addresses().isEmpty())
-            .map(HeadEntry::node)
-            .toList();
+    List<String> nodes = Heads.of(living().toList()).withoutAddress();
     return nodes.isEmpty()
         ? Optional.empty()
         : Optional.of(

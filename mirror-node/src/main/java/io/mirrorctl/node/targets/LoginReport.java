@@ -1,6 +1,11 @@
 package io.mirrorctl.node.targets;
 
-/** Hears what operators should know of initiators. Threading: any thread; must not block. */
+/**
+ * Hears what operators should know of initiators. The two arguments form a sentence; after a flood,
+ * "8 more" stands in place of the initiator's name.
+ *
+ * <p>Threading: any thread; must not block.
+ */
 public interface LoginReport {
 
   /** An initiator was not let in. */

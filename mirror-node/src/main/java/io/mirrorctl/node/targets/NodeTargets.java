@@ -56,6 +56,9 @@ public final class NodeTargets implements Closeable {
   /** Whether it has been one, and will be again. */
   private volatile boolean isHead;
 
+  /** Of the incarnation that served last; outlasts its targets, as sessions and logins do. */
+  private volatile BooleanSupplier hasLease = () -> true;
+
   /** For people: which node serves the single ones, if one does. */
   private volatile Supplier<Optional<String>> head;
 
@@ -86,7 +89,8 @@ public final class NodeTargets implements Closeable {
             .orElse(null);
     this.head = () -> isShared ? Optional.empty() : Optional.of(node);
     this.elsewhere = new TargetsElsewhere(arrays);
-    this.logins = new TargetLogins(this::served, elsewhere, report, env);
+    this.logins =
+        new TargetLogins(this::served, elsewhere, () -> hasLease.getAsBoolean(), report, env);
   }
 
   private List<ServedTargets> served() {
@@ -136,6 +140,7 @@ public final class NodeTargets implements Closeable {
       throws IOException {
     changes.lock();
     try {
+      hasLease = isHead;
       single = new SingleTargets(arrays, shared, gates, isHead, env);
       load();
     } finally {
@@ -227,6 +232,7 @@ public final class NodeTargets implements Closeable {
             door,
             interlink,
             env);
+    hasLease = gates::hasLease;
     joint = ours;
     isHead = true;
     ours.prepare();
@@ -519,6 +525,14 @@ public final class NodeTargets implements Closeable {
         .toList();
   }
 
+  /**
+   * The nodes that serve targets together with others and have no address of their own. A host that
+   * asks another node for targets does not hear of their paths.
+   */
+  public List<String> headsWithoutAddress() {
+    return knownHeads().withoutAddress();
+  }
+
   private Heads knownHeads() {
     return Optional.ofNullable(joint).map(JointTargets::heads).orElseGet(elsewhere::heads);
   }
@@ -591,6 +605,7 @@ public final class NodeTargets implements Closeable {
   /** Lets another process have them. */
   @Override
   public void close() throws IOException {
+    logins.reportRest();
     changes.lock();
     try {
       if (single != null) {

@@ -216,6 +216,6 @@ public sealed interface TargetChange {
    * @throws IllegalArgumentException if it is neither
    */
   static String initiatorName(String text) {
-    return text.equals(ANY) ? text : IscsiName.of(text);
+    return text.equals(ANY) ? text : IscsiName.ofInitiator(text);
   }
 }

@@ -13,16 +13,17 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /** The targets of a node as initiators see them. Threading: any thread. */
 final class TargetLogins implements Targets {
-  private static final String ELSEWHERE =
-      "ZooKeeper has not answered this node in time, so another one may serve it by now";
+  private static final String NO_LEASE =
+      "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 
   private final Supplier<List<ServedTargets>> served;
   private final TargetsElsewhere elsewhere;
-  private final LoginReport report;
+  private final BooleanSupplier hasLease;
 
   /** Whoever floods one of them does not hide the other. */
   private final Incidents refusals;
@@ -32,17 +33,19 @@ final class TargetLogins implements Targets {
   /**
    * @param served all that this node serves now
    * @param elsewhere what it knows of the others
+   * @param hasLease whether its lease is valid; also asked while it gives up its targets
    */
   TargetLogins(
       Supplier<List<ServedTargets>> served,
       TargetsElsewhere elsewhere,
+      BooleanSupplier hasLease,
       LoginReport report,
       Env env) {
     this.served = served;
     this.elsewhere = elsewhere;
-    this.report = report;
-    this.refusals = new Incidents(env.ticker());
-    this.losses = new Incidents(env.ticker());
+    this.hasLease = hasLease;
+    this.refusals = new Incidents(report::refused, "logins were refused", env);
+    this.losses = new Incidents(report::lost, "sessions were lost", env);
   }
 
   /**
@@ -61,7 +64,7 @@ final class TargetLogins implements Targets {
   public List<Offer> offersFor(String initiator) {
     String name;
     try {
-      name = IscsiName.of(initiator);
+      name = IscsiName.ofInitiator(initiator);
     } catch (IllegalArgumentException e) {
       return List.of();
     }
@@ -73,6 +76,13 @@ final class TargetLogins implements Targets {
                   .forEach(target -> offer(target.record(), place, name).ifPresent(offers::add)));
     }
     return offers;
+  }
+
+  @Override
+  public Optional<String> outage() {
+    return hasLease.getAsBoolean() && served.get().stream().allMatch(ServedTargets::mayAnswer)
+        ? Optional.empty()
+        : Optional.of(NO_LEASE);
   }
 
   @Override
@@ -96,7 +106,8 @@ final class TargetLogins implements Targets {
           new Offer(
               target.name(), place.group(), place.portals().get(), ChapSecret.of(entry.get())));
     } catch (IOException e) {
-      tellRefused(initiator, "not let in to %s: %s".formatted(target.name(), Failure.of(e).text()));
+      refusals.report(
+          initiator, "not let in to %s: %s".formatted(target.name(), Failure.of(e).text()));
       return Optional.empty();
     }
   }
@@ -105,8 +116,8 @@ final class TargetLogins implements Targets {
   public Nexus connect(String target, InitiatorPort initiator, int group, Runnable end)
       throws Unavailable {
     Optional<ServedTargets> among = among(target);
-    if (among.isPresent() && !among.get().mayAnswer()) {
-      throw new Unavailable(ELSEWHERE);
+    if (outage().isPresent()) {
+      throw new Unavailable(NO_LEASE);
     }
     return among
         .flatMap(some -> some.find(target))
@@ -123,8 +134,8 @@ final class TargetLogins implements Targets {
 
   @Override
   public void refused(String initiator, String peer, String why) {
-    tellRefused(
-        initiator, "at %s was not let in: %s%s".formatted(peer, why, advice(initiator).orElse("")));
+    String reason = outage().orElseGet(() -> why + advice(initiator).orElse(""));
+    refusals.report(initiator, "at %s was not let in: %s".formatted(peer, reason));
   }
 
   /** How to let in whom no target is offered to. */
@@ -144,17 +155,15 @@ final class TargetLogins implements Targets {
                     targets.size() == 1 ? targets.getFirst() : "TARGET", ShellWord.of(initiator)));
   }
 
-  private void tellRefused(String initiator, String message) {
-    refusals.news(initiator, message).ifPresent(news -> report.refused(initiator, news));
-  }
-
   @Override
   public void lost(String target, InitiatorPort initiator, String why) {
-    boolean isElsewhere = among(target).filter(some -> !some.mayAnswer()).isPresent();
-    losses
-        .news(
-            initiator.name(),
-            "lost its session at %s: %s".formatted(target, isElsewhere ? ELSEWHERE : why))
-        .ifPresent(news -> report.lost(initiator.name(), news));
+    losses.report(
+        initiator.name(), "lost its session at %s: %s".formatted(target, outage().orElse(why)));
+  }
+
+  /** Reports now how many incidents were only counted so far. */
+  void reportRest() {
+    refusals.reportRest();
+    losses.reportRest();
   }
 }

@@ -106,4 +106,18 @@ class HeadNewsTest {
     }
     assertThat(told()).isEmpty();
   }
+
+  @Test
+  void namesEachHeadWithoutAnAddressOnceUntilThatIsMended() {
+    news.lookAtPaths(List.of());
+    news.lookAtPaths(List.of("n2"));
+    news.lookAtPaths(List.of("n1", "n2"));
+    news.lookAtPaths(List.of("n1"));
+    news.lookAtPaths(List.of("n1", "n2"));
+    assertThat(told())
+        .allMatch(
+            line -> line.endsWith("only one path; start it with an address of its own in --iscsi"))
+        .map(line -> line.substring(0, line.indexOf(" listens")))
+        .containsExactly("one-path: n2", "one-path: n1", "one-path: n2");
+  }
 }

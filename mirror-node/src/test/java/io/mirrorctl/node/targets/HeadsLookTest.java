@@ -10,10 +10,10 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class HeadsLookTest {
-  private static Heads.Head head(int group, String portal) {
+  private static Heads.Head head(int group, String... portals) {
     return new Heads.Head(
         new HeadEntry(
-            group, "n" + group, group, List.of(portal), Optional.empty(), List.of(), Map.of()),
+            group, "n" + group, group, List.of(portals), Optional.empty(), List.of(), Map.of()),
         true);
   }
 
@@ -34,5 +34,11 @@ class HeadsLookTest {
     assertThat(status.reason().orElseThrow()).contains("one path only", "start n2 with");
     assertThat(status(head(1, "10.0.0.1:3260"), head(2, "10.0.0.2:3260")).reason()).isEmpty();
     assertThat(status(head(2, ":3260")).reason()).as("there is no second path").isEmpty();
+  }
+
+  @Test
+  void aHeadWhosePortalsAreClosedLacksNoAddress() {
+    assertThat(status(head(1), head(2)).reason()).isEmpty();
+    assertThat(status(head(1, "10.0.0.1:3260"), head(2)).reason()).isEmpty();
   }
 }

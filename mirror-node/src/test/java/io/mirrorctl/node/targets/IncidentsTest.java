@@ -3,38 +3,74 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.Env;
+import java.time.InstantSource;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 
 class IncidentsTest {
   private final AtomicLong now = new AtomicLong();
+  private final List<String> reported = new ArrayList<>();
+
+  private final Ticker ticker =
+      new Ticker() {
+        @Override
+        public long read() {
+          return now.get();
+        }
+      };
+
+  /** Has no thread: {@link #aMinutePasses} runs its tasks. */
+  private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, _ -> null);
 
   private final Incidents incidents =
       new Incidents(
-          new Ticker() {
-            @Override
-            public long read() {
-              return now.get();
-            }
-          });
+          (who, what) -> reported.add(who + " " + what),
+          "logins were refused",
+          new Env(ticker, InstantSource.system(), Env.seeded(1), Runnable::run, timer));
 
-  @Test
-  void whatComesAgainIsToldOnceAMinute() {
-    assertThat(incidents.news("a", "one")).contains("one");
-    assertThat(incidents.news("a", "two")).isEmpty();
+  @AfterEach
+  void stop() {
+    timer.shutdownNow();
+  }
+
+  private void aMinutePasses() {
     now.addAndGet(TimeUnit.SECONDS.toNanos(61));
-    assertThat(incidents.news("a", "three")).contains("three");
+    List<Runnable> due = List.copyOf(timer.getQueue());
+    timer.getQueue().clear();
+    due.forEach(Runnable::run);
   }
 
   @Test
-  void whatIsLeftOutOfAFloodIsCounted() {
-    for (int i = 0; i < 40; i++) {
-      assertThat(incidents.news("host " + i, "refused").isPresent()).isEqualTo(i < 32);
+  void whatComesAgainIsReportedOnceAMinute() {
+    incidents.report("a", "one");
+    incidents.report("a", "two");
+    aMinutePasses();
+    incidents.report("a", "three");
+    assertThat(reported).containsExactly("a one", "a three");
+  }
+
+  @Test
+  void theRestOfEachFloodIsCountedThoughNothingFollows() {
+    for (int rest : new int[] {8, 1}) {
+      for (int i = 0; i < 32 + rest; i++) {
+        incidents.report("host " + i, "refused");
+      }
+      assertThat(reported).hasSize(32);
+      reported.clear();
+
+      aMinutePasses();
+      aMinutePasses();
+
+      assertThat(reported)
+          .containsExactly(
+              rest + " more logins were refused in the last minute, too many to name each");
+      reported.clear();
     }
-    now.addAndGet(TimeUnit.SECONDS.toNanos(61));
-    assertThat(incidents.news("next", "refused"))
-        .contains("refused (8 more were not reported before)");
-    assertThat(incidents.news("after", "refused")).contains("refused");
   }
 }

@@ -34,6 +34,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
@@ -440,6 +441,41 @@ class NodeTargetsTest {
         targets.logins().refused(HOST + i, "10.0.0.9:1234", "it is not allowed");
       }
       assertThat(told.all).hasSizeLessThan(50);
+    }
+  }
+
+  @Test
+  void aFloodOfLostSessionsHidesNoRefusalAndIsCountedWhenTheNodeStops() throws IOException {
+    try (NodeTargets targets = open()) {
+      for (int i = 0; i < 100; i++) {
+        targets.logins().lost(DISKS, new InitiatorPort(HOST + i, 1), "the connection was reset");
+      }
+      targets.logins().refused(HOST + 0, "10.0.0.9:1234", "the secret is wrong");
+      assertThat(told.all).hasSize(33).last().asString().endsWith("the secret is wrong");
+    }
+    assertThat(told.all).hasSize(34).last().asString().startsWith("lost 68 more sessions");
+  }
+
+  @Test
+  void withoutALeaseZooKeeperIsTheOnlyReasonAlsoWhenTheTargetsAreGivenUp() throws IOException {
+    var lease = new AtomicBoolean(true);
+    try (var node = new NodeTargets("n1", arrays, told, Env.system());
+        var records = new TargetFiles(directory.resolve("targets"))) {
+      node.begin(Optional.empty(), records, lease::get);
+      node.change(new TargetChange.Create(DISKS));
+      assertThat(node.logins().outage()).isEmpty();
+
+      lease.set(false);
+      node.logins().refused(HOST, "10.0.0.9:1234", "no target is offered to it");
+      node.end();
+      node.logins().refused(HOST + 2, "10.0.0.9:1234", "it is not served now");
+      node.logins().lost(DISKS, new InitiatorPort(HOST, 1), "closed by the server");
+
+      String reason = node.logins().outage().orElseThrow();
+      assertThat(reason).startsWith("ZooKeeper");
+      assertThat(told.all).hasSize(3).allMatch(line -> line.endsWith(": " + reason));
+      lease.set(true);
+      assertThat(node.logins().outage()).isEmpty();
     }
   }
 
