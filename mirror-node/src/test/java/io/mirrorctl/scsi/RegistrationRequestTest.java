@@ -7,13 +7,18 @@ import static io.mirrorctl.scsi.LunRecords.FRESH;
 import static io.mirrorctl.scsi.LunRecords.by;
 import static io.mirrorctl.scsi.LunRecords.session;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.read.ListAppender;
 import io.mirrorctl.core.Draw;
 import io.mirrorctl.scsi.RegistrationRequest.Action;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
+import org.slf4j.LoggerFactory;
 
 class RegistrationRequestTest {
   /** The last one is the first initiator by another port. */
@@ -153,6 +158,29 @@ class RegistrationRequestTest {
     }
     assertThat(registered).isEqualTo(256);
     assertThat(outcome).isEqualTo("5/5504");
+  }
+
+  @Test
+  void theHostThatHasMostRegistrationsIsNamedWhenAnotherIsRefused() throws Refusal {
+    Reservations now = register(ALICE, 1).apply(Reservations.NONE);
+    for (int isid = 1; isid < Reservations.MOST_REGISTRATIONS; isid++) {
+      now = register(session("forgetful", isid, isid), 1).apply(now);
+    }
+    Reservations full = now;
+    var lines = new ListAppender<ILoggingEvent>();
+    lines.start();
+    var log = (Logger) LoggerFactory.getLogger(RegistrationRequest.class);
+    log.addAppender(lines);
+    try {
+      assertThatThrownBy(() -> register(BOB, 1).apply(full)).isInstanceOf(CheckCondition.class);
+    } finally {
+      log.detachAppender(lines);
+    }
+    assertThat(lines.list)
+        .map(ILoggingEvent::getFormattedMessage)
+        .singleElement()
+        .asString()
+        .contains("255 of them are of forgetful", "CLEAR");
   }
 
   private static RegistrationRequest register(NexusSession who, long key) {

@@ -300,4 +300,12 @@ class TargetCommandsTest {
           Cli.run("node", "--name", "n1", "--iscsi", address), ExitCode.USAGE, "--iscsi takes");
     }
   }
+
+  @Test
+  void aNodeWithoutRoomForASessionDoesNotStart() {
+    assertRefused(
+        Cli.run("node", "--name", "n1", "--iscsi-sessions", "0", "--check"),
+        ExitCode.USAGE,
+        "--iscsi-sessions takes a number above 0");
+  }
 }
