@@ -407,7 +407,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private boolean hasWorked(Thread self) {
     worker.set(self);
     for (Runnable task = work.poll(); task != null; task = work.poll()) {
-      task.run();
+      try {
+        task.run();
+      } catch (RuntimeException | Error e) { // only the thread that reads by now may tell the end
+        end(e.toString());
+        LOG.log(Level.ERROR, "interlink " + peer, e);
+      }
     }
     return worker.compareAndSet(self, null);
   }

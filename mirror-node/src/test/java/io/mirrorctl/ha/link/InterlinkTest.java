@@ -13,12 +13,14 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.Queue;
 import java.util.Random;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
@@ -108,6 +110,32 @@ class InterlinkTest {
         .isEqualTo(LinkAnswer.SUCCESS);
     await().until(() -> second.heard(LinkChannel.COMMANDS, 4) == 1);
     assertThat(second.told).hasSize(5).doesNotContain("down");
+  }
+
+  /** A second time it would end the next connection. */
+  @Test
+  void theEndIsToldOnceWhenARelievedThreadFails() throws IOException {
+    var disk = new CountDownLatch(1);
+    var isHeld = new AtomicBoolean();
+    second.work =
+        () -> {
+          if (!isHeld.getAndSet(true)) {
+            Uninterruptibles.awaitUninterruptibly(disk);
+            throw new IllegalStateException("as the test wants it");
+          }
+        };
+    LinkSession here = first.connected();
+    assertThat(here.send(LinkChannel.COMMANDS, 1, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
+    await().untilTrue(isHeld);
+    assertThat(here.send(LinkChannel.COMMANDS, 2, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
+    await().until(() -> second.heard(LinkChannel.COMMANDS, 0) == 2); // by another thread
+
+    disk.countDown();
+    await().until(() -> second.told.contains("down"));
+    second.close();
+
+    assertThat(Collections.frequency(second.told, "down"))
+        .isEqualTo(Collections.frequency(second.told, "up"));
   }
 
   /** Each writer that it holds would keep the other head from hearing anything for a while. */
