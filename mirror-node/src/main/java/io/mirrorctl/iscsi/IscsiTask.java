@@ -489,7 +489,9 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /** By how much the command moves more than the initiator expects; negative if less. */
   long overflow() {
     if (has(Pdu.WRITES)) {
-      return takes - expected;
+      long taken = moved + received;
+      boolean isCutShort = !isGood() && moved + command.piece() < takes && taken < expected;
+      return (isCutShort ? taken : takes) - expected;
     }
     long unread = isGood() ? Math.max(0, command.gives() - command.piece()) : 0;
     return moved + available + unread - expected;

@@ -5,7 +5,9 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.Received;
@@ -50,6 +52,7 @@ class LongTransfersTest {
     private final byte[] content = new byte[64 * MEBIBYTE];
     private final List<String> writes = new CopyOnWriteArrayList<>();
     private volatile long mostMemory;
+    private volatile boolean isFull;
 
     Disk() {
       super(new SimDisk("disk", 64 * MEBIBYTE));
@@ -65,6 +68,9 @@ class LongTransfersTest {
     public synchronized void write(long offset, ByteBuffer from, Set<WriteOption> options)
         throws IOException {
       ClientLease.check();
+      if (isFull) {
+        throw new DeviceException(IoFailure.NO_SPACE, "full");
+      }
       mostMemory = Math.max(mostMemory, portal.server.bytesInFlight());
       writes.add("%d at %d".formatted(from.get(from.position()), offset / MEBIBYTE));
       from.get(content, (int) offset, from.remaining());
@@ -305,6 +311,18 @@ class LongTransfersTest {
   }
 
   @Test
+  void aWriteThatFailsReportsWhatItHasNotFetched() throws Exception {
+    try (RawInitiator one = login(1)) {
+      sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
+      disk.isFull = true;
+      Received failed = sendAll(one, 1);
+      assertThat(failed.sense()).isEqualTo("7/2707");
+      assertThat(failed.u8(1)).isEqualTo(0x80 | Pdu.UNDERFLOW);
+      assertThat(failed.u32(44)).isEqualTo(20 * MEBIBYTE - 2 * PIECE);
+    }
+  }
+
+  @Test
   void lostDataOfALaterPieceEndsIt() throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
@@ -313,6 +331,8 @@ class LongTransfersTest {
       one.send(RawInitiator.data(asked, 1, asked.u32(40), new byte[512])); // the first is missing
       Received failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("b/4705");
+      assertThat(failed.u8(1)).isEqualTo(0x80 | Pdu.UNDERFLOW);
+      assertThat(failed.u32(44)).as("residual").isEqualTo(20 * MEBIBYTE - PIECE);
       assertThat(other.ask(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
     }
   }
