@@ -7,11 +7,15 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.StringWriter;
+import java.lang.reflect.Constructor;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.BiFunction;
 import javax.tools.FileObject;
 import javax.tools.ForwardingJavaFileManager;
@@ -57,6 +61,28 @@ public final class PlantedClasses extends ClassLoader {
         (BiFunction<String, Long, String>)
             loadClass(kind.getName()).getDeclaredConstructor().newInstance();
     return lives;
+  }
+
+  /**
+   * Runs one test with the bug, without methods before and after it.
+   *
+   * @param test {@code package.Class#method} below io.mirrorctl
+   * @return what it throws; empty if it passes
+   */
+  public Optional<String> failureOf(String test) throws ReflectiveOperationException {
+    int hash = test.indexOf('#');
+    Class<?> kind = loadClass(PRODUCT + test.substring(0, hash));
+    Constructor<?> constructor = kind.getDeclaredConstructor();
+    Method method = kind.getDeclaredMethod(test.substring(hash + 1));
+    constructor.setAccessible(true);
+    method.setAccessible(true);
+    Object instance = constructor.newInstance();
+    try {
+      method.invoke(instance);
+      return Optional.empty();
+    } catch (InvocationTargetException e) {
+      return Optional.of(String.valueOf(e.getCause()));
+    }
   }
 
   private static Map<String, byte[]> compile(PlantedBug bug) throws IOException {

@@ -58,6 +58,9 @@ final class Errands {
   /** How long ahead the other head is told at most that an initiator counts on a command. */
   private static final long LONGEST = TimeUnit.SECONDS.toNanos(5);
 
+  /** A visit that takes longer shows that a disk holds the other head up. */
+  private static final long OVERDUE = TimeUnit.SECONDS.toNanos(1);
+
   /** By so much the clocks of two heads may differ in speed: 1/100. */
   private static final int DRIFT = 100;
 
@@ -74,6 +77,9 @@ final class Errands {
   /** Whether the other head may know what a visit is; one of an earlier release takes the range. */
   private volatile boolean knowsVisits = true;
 
+  /** Whether a visit was overdue at the last look: this head takes ranges itself meanwhile. */
+  private volatile boolean isHeldUp;
+
   /** Those that are to be sent with the next submit of a batch. */
   private final Queue<Waiting> started = new ConcurrentLinkedQueue<>();
 
@@ -88,11 +94,13 @@ final class Errands {
     this.link = link;
     this.known = known;
     this.env = env;
-    this.looks =
-        env.repeat(
-            "look after commands at the other head",
-            LOOK,
-            () -> waiting.values().forEach(Waiting::look));
+    this.looks = env.repeat("look after commands at the other head", LOOK, this::look);
+  }
+
+  private void look() {
+    long now = env.ticker().read();
+    isHeldUp = waiting.values().stream().anyMatch(one -> one.isOverdueVisit(now));
+    waiting.values().forEach(Waiting::look);
   }
 
   /** See {@link io.mirrorctl.scsi.MasterPath#execute}. */
@@ -111,7 +119,8 @@ final class Errands {
 
   /** See {@link io.mirrorctl.scsi.MasterPath#start}. */
   boolean start(Batch batch, Errand errand) {
-    if ((errand.isVisit() && !knowsVisits) || places.hasQueuedThreads() || !places.tryAcquire()) {
+    boolean takesVisits = knowsVisits && !isHeldUp;
+    if ((errand.isVisit() && !takesVisits) || places.hasQueuedThreads() || !places.tryAcquire()) {
       return false;
     }
     long session;
@@ -222,6 +231,7 @@ final class Errands {
   /** A command that the other head has, or is about to get. */
   private final class Waiting {
     private final long id = last.incrementAndGet();
+    private final long since = env.ticker().read();
     private final Errand errand;
     private final long session;
     private final Consumer<Waiting> whenOver;
@@ -296,7 +306,7 @@ final class Errands {
       command.putInt(room == null ? GuestCommands.SENDS : GuestCommands.RECEIVES);
       memory.write(command);
       putCounts(command);
-      command.putInt(errand.isVisit() ? 1 : 0);
+      command.putInt(errand.isVisit() ? 1 : 0).putLong(errand.version());
       return command.flip();
     }
 
@@ -318,6 +328,10 @@ final class Errands {
       long counts = Math.min(errand.countsFor(), LONGEST);
       message.putLong(ping).putLong(counts).putLong(errand.mayWaitFor());
       until = env.ticker().read() + counts + counts / DRIFT;
+    }
+
+    boolean isOverdueVisit(long now) {
+      return errand.isVisit() && now - since > OVERDUE;
     }
 
     /** Tells the other head what has become of its initiator. */

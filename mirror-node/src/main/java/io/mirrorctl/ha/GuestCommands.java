@@ -56,10 +56,10 @@ final class GuestCommands {
   static final int RECEIVES = 1;
 
   /**
-   * Number of the session, unit, length of the CDB, CDB, direction, memory, ping, two times, and
-   * whether it is a visit.
+   * Number of the session, unit, length of the CDB, CDB, direction, memory, ping, two times,
+   * whether it is a visit, and the version of the record.
    */
-  static final int COMMAND_BYTES = 8 + 16 + 4 + LONGEST_CDB + 4 + Place.BYTES + 8 + 8 + 8 + 4;
+  static final int COMMAND_BYTES = 8 + 16 + 4 + LONGEST_CDB + 4 + Place.BYTES + 8 + 8 + 8 + 4 + 8;
 
   private static final int MOST_COMMANDS = 128;
 
@@ -197,6 +197,7 @@ final class GuestCommands {
     private final boolean sends;
     private final Place there;
     private final boolean visits;
+    private final long version;
     private volatile Counts counts;
     private volatile @Nullable ScsiCommand command;
     private volatile boolean aborted;
@@ -244,6 +245,7 @@ final class GuestCommands {
       }
       this.counts = Counts.read(message);
       this.visits = message.getInt() != 0;
+      this.version = message.getLong();
     }
 
     void counts(ByteBuffer message) {
@@ -333,7 +335,7 @@ final class GuestCommands {
           end(GuestResult.of(ScsiStatus.BUSY)); // this head does not serve the target now
           return;
         }
-        ScsiCommand taken = guest.take(unit, cdb);
+        ScsiCommand taken = guest.take(unit, cdb, version);
         command = taken;
         if (aborted) {
           end(GuestResult.of(ScsiStatus.UNANSWERED));

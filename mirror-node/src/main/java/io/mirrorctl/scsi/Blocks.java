@@ -48,7 +48,8 @@ final class Blocks {
         .starting(Blocks::startWrite);
   }
 
-  private static boolean isDurable(ScsiTask task) {
+  /** Whether a WRITE has FUA. */
+  static boolean isDurable(ScsiTask task) {
     return task.opcode().span() != Span.SIX && task.cdb().has(1, FUA);
   }
 

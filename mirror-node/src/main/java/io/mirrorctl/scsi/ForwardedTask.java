@@ -60,6 +60,11 @@ class ForwardedTask implements MasterPath.Errand {
   }
 
   @Override
+  public final long version() {
+    return task.version();
+  }
+
+  @Override
   public final @Nullable ByteBuffer data() {
     return task.data().hasRemaining() ? task.data() : null;
   }

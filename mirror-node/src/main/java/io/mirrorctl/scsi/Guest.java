@@ -21,9 +21,12 @@ public final class Guest implements Closeable {
    * Takes a command, as by {@link Nexus#take}.
    *
    * @param unit {@link UnitShape#identity} of its unit
+   * @param version of the record by which the other head has let it pass; 0 if that head is of an
+   *     earlier release. If commands have been aborted since, it changes nothing, and its result is
+   *     null: only the other head knows whether it was among them
    */
-  public ScsiCommand take(UUID unit, byte[] cdb) {
-    ScsiCommand taken = nexus.take(unit, cdb);
+  public ScsiCommand take(UUID unit, byte[] cdb, long version) {
+    ScsiCommand taken = nexus.take(unit, cdb, version);
     if (closed) {
       nexus.close(); // again, as the unit has just got to know it anew
     }

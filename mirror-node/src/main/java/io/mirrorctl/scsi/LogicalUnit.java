@@ -20,6 +20,10 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe from any thread.
  */
 public final class LogicalUnit {
+  private static final ImmutableSet<LunRecord.Cause> ABORTING =
+      ImmutableSet.of(
+          LunRecord.Cause.START, LunRecord.Cause.RESET, LunRecord.Cause.PREEMPT_AND_ABORT);
+
   private final BlockDevice device;
   private final UnitShape shape;
   private final LunState state;
@@ -37,6 +41,9 @@ public final class LogicalUnit {
   private final Set<UnitNexus> nexuses = ConcurrentHashMap.newKeySet();
   private final UnflushedLosses losses;
   private final LongWrites longWrites;
+
+  /** The last version of the record that may have aborted commands. */
+  private volatile long lastAbort;
 
   /** A unit that has one head. */
   public LogicalUnit(BlockDevice device, UnitShape shape, LunState state, Env env) {
@@ -66,6 +73,7 @@ public final class LogicalUnit {
     this.masterWish = new MasterWish(env);
     this.sanitizer = new Sanitizer(this, env);
     this.longWrites = new LongWrites(env);
+    this.lastAbort = state.record().version();
     state.listen(this::tell);
     sanitizer.goOn();
   }
@@ -90,6 +98,9 @@ public final class LogicalUnit {
   }
 
   private void tell(LunRecord old, LunRecord now) {
+    if (ABORTING.contains(now.change().cause())) {
+      lastAbort = now.version();
+    }
     masterWish.heard(now.change());
     shownGroups.look(old, Optional.empty()); // what has nothing to do with this change
     shownGroups.look(now, now.change().by());
@@ -120,6 +131,14 @@ public final class LogicalUnit {
     return change.cause() == LunRecord.Cause.RESET
         && nexus.kind() == TargetNexus.Kind.OWN
         && change.by().filter(by -> by.head() != nexus.session().head()).isPresent();
+  }
+
+  /**
+   * Whether commands may have been aborted since a version of the record. A higher one than today's
+   * is of a record that was lost.
+   */
+  boolean hasAbortedSince(long version, LunRecord now) {
+    return version < now.version() ? version < lastAbort : version > now.version();
   }
 
   public UnitShape shape() {

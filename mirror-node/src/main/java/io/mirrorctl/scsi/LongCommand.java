@@ -85,6 +85,13 @@ final class LongCommand implements ScsiCommand {
 
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
+    ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
+    if (probe != null) { // else a part would be carried out, and the rest refused
+      ScsiResult range = probe.execute(null, caller);
+      if (range == null || range.status() != ScsiStatus.GOOD) {
+        return range;
+      }
+    }
     LongWrites others = whole.unit().longWrites();
     if (modifies() && !others.enter(place, piece, caller)) {
       return null;

@@ -34,6 +34,9 @@ final class LongWrites {
   /** Other writes that the master of the unit has: this head does not know when they begin. */
   private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
 
+  /** Other writes that have had to wait, until they have had their turn. */
+  private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
+
   LongWrites(Env env) {
     this.env = env;
   }
@@ -54,10 +57,7 @@ final class LongWrites {
     }
 
     private boolean overlaps(ScsiTask task) {
-      boolean isOpen = task.blocks() == 0; // up to the unit's end, or where its data says
-      return !tasks.isAborted()
-          && task.first() < end
-          && (isOpen || first < task.first() + task.blocks());
+      return !tasks.isAborted() && task.overlaps(first, end);
     }
 
     private boolean overlaps(Place other) {
@@ -94,12 +94,20 @@ final class LongWrites {
   }
 
   /**
-   * Waits until no other write keeps a command out, or it was aborted.
+   * Waits until no other write keeps a command out, or it was aborted. No new long write begins in
+   * its place until {@link #hadTurn}, which has to follow.
    *
    * @return false if it may not wait for longer
    */
   boolean awaitTurn(ScsiTask task, ScsiCommand.Caller by) {
+    queued.add(task);
     return await(() -> isFree(task) || task.isOver(), by);
+  }
+
+  /** A command that has waited has ended, or given up. */
+  void hadTurn(ScsiTask task) {
+    queued.remove(task);
+    signal();
   }
 
   /**
@@ -117,7 +125,9 @@ final class LongWrites {
     if (places.contains(place)) {
       return true;
     }
-    boolean enters = places.stream().noneMatch(one -> one.overlaps(place));
+    boolean enters =
+        places.stream().noneMatch(one -> one.overlaps(place))
+            && queued.stream().noneMatch(place::overlaps);
     if (enters) {
       places = ImmutableList.<Place>builder().addAll(places).add(place).build();
     }

@@ -26,6 +26,9 @@ public interface MasterPath {
     /** Its CDB. */
     byte[] cdb();
 
+    /** {@link LunRecord#version} by which this head has let it pass. */
+    long version();
+
     /** What the initiator has sent; null for nothing. */
     @Nullable ByteBuffer data();
 

@@ -32,6 +32,7 @@ final class Opcode {
   private boolean once;
   private boolean atMaster;
   private @Nullable Starter starter;
+  private boolean lists;
 
   /** Bytes that a command moves, by its CDB. */
   @FunctionalInterface
@@ -121,6 +122,12 @@ final class Opcode {
     return this;
   }
 
+  /** It is about the blocks that its data name, an {@link UnmapList}. */
+  Opcode listing() {
+    lists = true;
+    return this;
+  }
+
   /** The initiator has to send data. */
   Opcode taking(Amount data) {
     takes = data;
@@ -195,6 +202,11 @@ final class Opcode {
 
   Span span() {
     return span;
+  }
+
+  /** See {@link #listing}. */
+  boolean lists() {
+    return lists;
   }
 
   Amount takes() {

@@ -15,6 +15,7 @@ final class Provisioning {
       List.of(
           Opcode.of("UNMAP", "42 00 00000000 1f ffff 00", WRITE, Provisioning::unmap)
               .where(UnitShape::thin)
+              .listing()
               .taking(Provisioning::listLength),
           Opcode.of(
                   "GET LBA STATUS",

@@ -68,7 +68,10 @@ public interface ScsiCommand {
   /** Whether it may change what the device holds. */
   boolean modifies();
 
-  /** Another head wants to have it carried out here, if this one has its ranges. */
+  /**
+   * Another head wants to have it carried out here, if this one has its ranges. From then on it
+   * waits for no long write: {@link #execute} returns null instead.
+   */
   default SharedRanges.Visit visit() {
     return SharedRanges.Visit.REFUSED;
   }

@@ -30,6 +30,7 @@ final class ScsiTask implements ScsiCommand {
   private static final long LONGEST_STARTED = 128 << 10;
 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
+  private static final byte READ_16 = (byte) 0x88;
   private static final int UNIT_ATTENTION = 0x6;
   private static final UnitAttentions NO_ATTENTIONS = new UnitAttentions();
 
@@ -79,6 +80,18 @@ final class ScsiTask implements ScsiCommand {
 
   /** Whether {@link LongWrites} knows that the master may have it. */
   private boolean isAway;
+
+  /** Of the record by which it was last let in here. */
+  private long version;
+
+  /** The same at the head that has sent it here; 0 if none has, or that is not known. */
+  private long sentAt;
+
+  /** Whether the other head does it itself unless this one can at once. */
+  private boolean isVisit;
+
+  /** The blocks that its data name, once these are here; null if its CDB names them. */
+  private volatile @Nullable UnmapList listed;
 
   /**
    * @param unit null if there is none at this LUN
@@ -156,6 +169,23 @@ final class ScsiTask implements ScsiCommand {
     return new ScsiTask(nexus, unit, cdb.about(from, count), tasks, toTell, at);
   }
 
+  /**
+   * A READ of no blocks at the end of this command's range, which fails if that lies outside the
+   * unit. Null if this head knew the size, and has checked that.
+   */
+  @Nullable ScsiTask rangeProbe() {
+    if (unitBlocks > 0) {
+      return null;
+    }
+    Cdb read = new Cdb(new byte[] {READ_16}).about(first + blocks, 0);
+    return new ScsiTask(nexus, unit, read, tasks, NO_ATTENTIONS, null);
+  }
+
+  /** See {@link Guest#take}; to be called before it starts. */
+  void sentAt(long versionThere) {
+    sentAt = versionThere;
+  }
+
   /** Looks how large the unit is, and whether the command's range lies inside. */
   private void checkRange() throws CheckCondition {
     unitBlocks = unit().blocks();
@@ -208,6 +238,16 @@ final class ScsiTask implements ScsiCommand {
   /** How many blocks it names. */
   long blocks() {
     return blocks;
+  }
+
+  /** Whether it may be about one of the blocks from {@code from} on and before {@code end}. */
+  boolean overlaps(long from, long end) {
+    UnmapList list = listed;
+    if (list != null) {
+      return list.overlaps(from, end);
+    }
+    boolean isOpen = blocks == 0; // up to the unit's end
+    return first < end && (isOpen || from < first + blocks);
   }
 
   /** How many there are from the first one to the unit's end. */
@@ -294,9 +334,34 @@ final class ScsiTask implements ScsiCommand {
 
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer given, Caller by) {
-    if (!hasTurn() && !unit().longWrites().awaitTurn(this, by)) {
+    if (opcode.lists()) {
+      listed = UnmapList.named(given == null ? NO_DATA : given);
+    }
+    if (hasTurn()) {
+      return executeInTurn(given, by);
+    }
+    if (isAwaitedElsewhere()) {
       return null;
     }
+    LongWrites others = unit().longWrites();
+    try {
+      return others.awaitTurn(this, by) ? executeInTurn(given, by) : null;
+    } finally {
+      others.hadTurn(this);
+    }
+  }
+
+  /**
+   * Whether it comes from a head that may have writes of this one. It must not wait for a long
+   * write then: that may wait for a write at the other head, which waits for a long write there,
+   * which waits for this command.
+   */
+  private boolean isAwaitedElsewhere() {
+    return isVisit
+        || (nexus.kind() != TargetNexus.Kind.OWN && unit().isElsewhere(unit().state().record()));
+  }
+
+  private @Nullable ScsiResult executeInTurn(@Nullable ByteBuffer given, Caller by) {
     if (!begin(given, by)) {
       return aborted();
     }
@@ -364,6 +429,9 @@ final class ScsiTask implements ScsiCommand {
     try {
       LunRecord record = unit().state().enter();
       inside = true;
+      if (isStale(record)) {
+        throw new TooLate();
+      }
       judge(record, attentions);
     } catch (InterruptedException e) { // only the end of a connection interrupts
       Thread.currentThread().interrupt();
@@ -378,6 +446,9 @@ final class ScsiTask implements ScsiCommand {
       return null;
     }
     inside = true;
+    if (isStale(record)) {
+      return null;
+    }
     try {
       judge(record, attentions);
       return goesToMaster(record) ? ScsiTask::startAtMaster : opcode.starter();
@@ -385,6 +456,11 @@ final class ScsiTask implements ScsiCommand {
       refusal = e; // told by execute
       return null;
     }
+  }
+
+  /** Whether a reset or a preemption may have overtaken it on its way from the other head. */
+  private boolean isStale(LunRecord record) {
+    return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
   }
 
   private boolean startAtMaster(Batch batch) {
@@ -395,23 +471,27 @@ final class ScsiTask implements ScsiCommand {
   /** Another head does it if this one would have to wait until it gets the ranges. */
   private boolean startAtNeighbour(Batch batch) {
     MasterPath neighbour = unit().groups().neighbour();
-    if (neighbour == null
-        || nexus.kind() != TargetNexus.Kind.OWN
-        || !unit().device().ranges().areElsewhere(offset(), bytes())) {
+    if (neighbour == null || nexus.kind() != TargetNexus.Kind.OWN) {
+      return false;
+    }
+    SharedRanges ranges = unit().device().ranges();
+    if (!ranges.areElsewhere(offset(), bytes())) {
       return false;
     }
     leave(); // as in enterAndHandle
-    return new VisitingTask(this).start(neighbour, batch);
+    return new VisitingTask(this, ranges).start(neighbour, batch);
   }
 
   @Override
   public SharedRanges.Visit visit() {
-    return unit == null || opcode.starter() == null || refusal != null || blocks == 0
+    isVisit = true;
+    return unit == null || opcode.starter() == null || refusal != null || blocks == 0 || !hasTurn()
         ? SharedRanges.Visit.REFUSED
         : unit.unit().device().ranges().visit(offset(), bytes(), opcode.access().changes());
   }
 
   private void judge(LunRecord record, UnitAttentions attentions) throws Refusal {
+    version = record.version();
     if (record.sanitizing().isPresent()) {
       unit().sanitizer().goOn(); // it stops when its device is away
     }
@@ -546,6 +626,11 @@ final class ScsiTask implements ScsiCommand {
     return refusal != null || opcode.access() != Access.WRITE || unit().longWrites().isFree(this);
   }
 
+  /** See {@link MasterPath.Errand#version}. */
+  long version() {
+    return version;
+  }
+
   /** See {@link #piece}. */
   LongWrites.@Nullable Place place() {
     return place;
@@ -605,7 +690,7 @@ final class ScsiTask implements ScsiCommand {
     }
   }
 
-  /** The caller does not count on the command now. */
+  /** The caller does not count on the command now, or may not. */
   private static final class TooLate extends Refusal {
     private static final long serialVersionUID = 1L;
 

@@ -71,9 +71,11 @@ final class TargetNexus implements Nexus {
     return unit == null ? null : used(unit);
   }
 
-  /** Takes a command for a unit that is named by its identity. */
-  ScsiCommand take(UUID identity, byte[] cdb) {
-    return new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
+  /** See {@link Guest#take}. */
+  ScsiCommand take(UUID identity, byte[] cdb, long version) {
+    var task = new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
+    task.sentAt(version);
+    return task;
   }
 
   Optional<LogicalUnit> unit(UUID identity) {

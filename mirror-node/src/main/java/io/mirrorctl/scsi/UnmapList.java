@@ -56,6 +56,20 @@ record UnmapList(List<Range> ranges) {
     return new UnmapList(ranges);
   }
 
+  /** What a list names, inside the unit or not; nothing if it is malformed. */
+  static UnmapList named(ByteBuffer list) {
+    try {
+      return read(list, Long.MAX_VALUE);
+    } catch (CheckCondition e) {
+      return new UnmapList(List.of()); // its command is refused
+    }
+  }
+
+  /** Whether it has one of the blocks from {@code first} on and before {@code end}. */
+  boolean overlaps(long first, long end) {
+    return ranges.stream().anyMatch(one -> one.first() < end && first < one.first() + one.count());
+  }
+
   /** Blocks in all. */
   long blocks() {
     return ranges.stream().mapToLong(Range::count).sum();

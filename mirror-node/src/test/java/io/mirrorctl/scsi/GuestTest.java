@@ -30,11 +30,11 @@ class GuestTest {
   @Test
   void aCommandThatIsTakenBehindTheEndLeavesNothingAtTheUnit() throws Exception {
     Guest guest = welcome(target);
-    assertThat(isKnown(guest.take(unit, READY))).isTrue();
+    assertThat(isKnown(guest.take(unit, READY, 0))).isTrue();
 
     guest.close();
 
-    assertThat(isKnown(guest.take(unit, READY))).isFalse();
+    assertThat(isKnown(guest.take(unit, READY, 0))).isFalse();
   }
 
   /** A head sends the other one pieces of what initiators send as one command. */
@@ -43,7 +43,7 @@ class GuestTest {
     ScsiTarget large = Initiator.targetOf(new MemoryDisk(17 << 20), 512);
     byte[] read = HexFormat.of().parseHex("88000000000000000000000080010000");
 
-    ScsiCommand taken = welcome(large).take(unit, read);
+    ScsiCommand taken = welcome(large).take(unit, read, 0);
 
     assertThat(taken.gives()).isZero();
     assertThat(Initiator.details(requireNonNull(taken.execute(null, Initiator.PATIENT))))

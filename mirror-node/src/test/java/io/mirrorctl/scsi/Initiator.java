@@ -84,6 +84,10 @@ final class Initiator {
 
   /** The state of a unit that is new, and kept nowhere. */
   static LunState newState(long identity) {
+    return newState(identity, Env.system());
+  }
+
+  static LunState newState(long identity, Env env) {
     try {
       return LocalLunState.open(
           new LunStore() {
@@ -96,7 +100,7 @@ final class Initiator {
             public void save(LunRecord record) {}
           },
           identity,
-          Env.system());
+          env);
     } catch (IOException e) {
       throw new AssertionError(e);
     }

@@ -2,6 +2,7 @@ package io.mirrorctl.scsi;
 
 import static java.util.Objects.requireNonNull;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -13,6 +14,9 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Random;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.LockSupport;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -200,13 +204,41 @@ class LongCommandTest {
     return command.execute(data, HASTY) == null;
   }
 
+  /** The same for an UNMAP whose second descriptor names these blocks. */
+  private boolean isUnmapKeptOut(long first, int blocks) {
+    ByteBuffer list = ByteBuffer.allocate(40).putShort(0, (short) 38).putShort(2, (short) 32);
+    list.putLong(8, 0x8900).putInt(16, 1).putLong(24, first).putInt(32, blocks);
+    return other.take("42 00 00000000 00 0028 00").execute(list, HASTY) == null;
+  }
+
+  /** Else long writes that follow each other could keep it out for ever. */
+  @Test
+  void aWriteThatWaitsComesBeforeTheNextLongOne() throws Exception {
+    ScsiCommand rest = begin();
+    var waits = new FutureTask<>(() -> Initiator.outcome(other.run(OVERLAPPING, new byte[512])));
+    Thread thread = Thread.ofPlatform().start(waits);
+    await().until(() -> LockSupport.getBlocker(thread) instanceof Condition);
+    ScsiCommand next = initiator.take("8a 00 " + RANGE);
+
+    synchronized (disk) { // the write that has waited does not end meanwhile
+      assertThat(rest.abort()).isTrue();
+      assertThat(next.execute(ByteBuffer.allocate(PIECE), HASTY)).isNull();
+    }
+
+    assertThat(waits.get()).isEqualTo("GOOD");
+    assertThat(outcome(next)).isEqualTo("GOOD");
+  }
+
   @Test
   void onlyOtherWritesInTheSamePlaceWait() {
     ScsiCommand rest = begin();
 
     assertThat(isKeptOut(OVERLAPPING)).isTrue();
     assertThat(isKeptOut("41 00 00008000 00 0000 00")).as("WRITE SAME up to the end").isTrue();
-    assertThat(isKeptOut("42 00 00000000 00 0018 00")).as("UNMAP, of what its list says").isTrue();
+    assertThat(isUnmapKeptOut(0x8802, 1)).as("UNMAP, of what its list says").isTrue();
+    assertThat(isUnmapKeptOut(0, 4)).isTrue();
+    assertThat(isUnmapKeptOut(0, 3)).isFalse();
+    assertThat(isUnmapKeptOut(0x8803, 1)).isFalse();
     assertThat(isKeptOut("8a 00 0000000000000002 00008800 00 00")).as("another long one").isTrue();
     assertThat(isKeptOut("2a 00 00000000 00 0003 00")).isFalse();
     assertThat(isKeptOut("2a 00 00008803 00 0001 00")).isFalse();

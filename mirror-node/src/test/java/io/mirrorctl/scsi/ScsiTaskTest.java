@@ -301,7 +301,7 @@ class ScsiTaskTest {
 
     Nexus.Ending ending = resetting.nexus().reset(0).orElseThrow();
     ScsiCommand later = resetting.take(WRITE);
-    ScsiCommand laterHere = guest.take(unit, new byte[6]);
+    ScsiCommand laterHere = guest.take(unit, new byte[6], 0);
     ending.await();
 
     assertThat(first.execute(data, caller)).isEqualTo(ScsiResult.of(ScsiStatus.TASK_ABORTED));

@@ -48,4 +48,15 @@ public interface SharedRanges {
 
   /** The next request here takes the ranges, after {@link Visit#LAST} from another node. */
   void takeNext(long offset, long length);
+
+  /**
+   * Another node has carried out a write for this one that is not durable yet. The next flush of
+   * the device answers for it as for a write of its own.
+   *
+   * @return false if it cannot, as the device has been out of use since {@link BlockDevice#ranges}
+   *     returned this: the write has to be repeated here
+   */
+  default boolean adoptWrite() {
+    return true;
+  }
 }

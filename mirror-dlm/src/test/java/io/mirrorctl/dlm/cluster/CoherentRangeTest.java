@@ -14,6 +14,8 @@ import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantedClasses;
 import java.io.InterruptedIOException;
 import java.util.List;
 import java.util.Map;
@@ -24,6 +26,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** The order of things that a real lock manager shows only now and then. */
@@ -239,6 +242,19 @@ class CoherentRangeTest {
 
     grant.owner().blocking(LockMode.PW); // it takes the range now
     assertThat(range.visit(LockMode.PR)).isEqualTo(Visit.REFUSED);
+  }
+
+  @Tag("proof")
+  @Test
+  void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
+    PlantedBug bug =
+        new PlantedBug("visits never fall", "", List.of(), Optional.empty())
+            .with("dlm/cluster/CoherentRange", "visits = Math.max(0, visits - 1);", "");
+    String test =
+        "dlm.cluster.CoherentRangeTest#anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne";
+
+    assertThat(new PlantedClasses(bug).failureOf(test))
+        .hasValueSatisfying(failure -> assertThat(failure).contains("LAST"));
   }
 
   /** As a request for another node goes on when it is welcome. */

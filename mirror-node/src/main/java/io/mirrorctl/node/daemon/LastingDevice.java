@@ -91,9 +91,44 @@ abstract class LastingDevice implements BlockDevice {
   @Override
   public SharedRanges ranges() {
     try {
-      return array().clients().ranges();
+      return new Ranges(array());
     } catch (IOException e) {
       return SharedRanges.NONE;
+    }
+  }
+
+  /** Those of one assembly of the array. */
+  private final class Ranges implements SharedRanges {
+    private final NodeArray array;
+    private final SharedRanges ranges;
+
+    Ranges(NodeArray array) {
+      this.array = array;
+      this.ranges = array.clients().ranges();
+    }
+
+    @Override
+    public boolean areElsewhere(long offset, long length) {
+      return ranges.areElsewhere(offset, length);
+    }
+
+    @Override
+    public Visit visit(long offset, long length, boolean writes) {
+      return ranges.visit(offset, length, writes);
+    }
+
+    @Override
+    public void takeNext(long offset, long length) {
+      ranges.takeNext(offset, length);
+    }
+
+    @Override
+    public boolean adoptWrite() {
+      if (array.isOver()) { // its last flush may have come before the write
+        return false;
+      }
+      unflushed.wrote(array);
+      return true;
     }
   }
 

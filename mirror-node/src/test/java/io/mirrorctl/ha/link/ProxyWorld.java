@@ -459,6 +459,12 @@ final class ProxyWorld {
       return cdb;
     }
 
+    /** As a head of an earlier release. */
+    @Override
+    public long version() {
+      return 0;
+    }
+
     @Override
     public ByteBuffer data() {
       return data;

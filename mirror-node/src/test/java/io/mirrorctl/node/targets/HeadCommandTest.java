@@ -26,6 +26,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 
@@ -39,7 +40,10 @@ class HeadCommandTest {
   private static final class Master implements MasterPath {
     private final List<Long> counts = new ArrayList<>();
 
+    private final List<Errand> errands = new ArrayList<>();
+
     private boolean note(Errand errand) {
+      errands.add(errand);
       return counts.add(errand.countsFor()) && counts.add(errand.mayWaitFor());
     }
 
@@ -59,6 +63,8 @@ class HeadCommandTest {
   }
 
   private static final class Initiator implements ScsiCommand.Caller {
+    private final List<@Nullable ScsiResult> results = new ArrayList<>();
+
     @Override
     public boolean mayBegin() {
       return true;
@@ -76,7 +82,7 @@ class HeadCommandTest {
 
     @Override
     public void ended(@Nullable ScsiResult result) {
-      throw new AssertionError("the master does not answer");
+      results.add(result);
     }
   }
 
@@ -123,5 +129,24 @@ class HeadCommandTest {
     ScsiResult _ = take(session, write).execute(data, new Initiator());
 
     assertThat(master.counts).containsExactly(LEFT, WAIT, LEFT, WAIT);
+  }
+
+  @Test
+  void anAnswerOfTheMasterNeedsTheLeaseOfThisHead() throws IOException {
+    var master = new Master();
+    Nexus session = connectBehind(master);
+    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator()); // a new session
+    var hasLease = new AtomicBoolean(true);
+    var isOver = new AtomicBoolean();
+    var initiator = new Initiator();
+    ScsiCommand write = session.take(0, HexFormat.of().parseHex("2a000000000500000100"));
+    var command = new HeadCommand(write, hasLease::get, () -> isOver.set(true));
+    assertThat(command.start(Batch.withoutFiles(), ByteBuffer.allocate(512), initiator)).isTrue();
+
+    hasLease.set(false);
+    master.errands.getLast().ended(ScsiResult.GOOD);
+
+    assertThat(initiator.results).as("the answer").containsExactly(ScsiResult.UNANSWERED);
+    assertThat(isOver).isTrue();
   }
 }

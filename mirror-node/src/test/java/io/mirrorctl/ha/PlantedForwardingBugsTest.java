@@ -1,0 +1,125 @@
+package io.mirrorctl.ha;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantedClasses;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** A test notices when a rule for commands that one head sends to the other is left out. */
+@ExtendWith(Silent.class)
+@Tag("safety")
+@Tag("proof")
+class PlantedForwardingBugsTest {
+  private static final String SCHEDULES = "scsi.CommandsBetweenHeadsTest#";
+  private static final String THIRD_NODE =
+      SCHEDULES + "whereAThirdNodeHasTheRangeAHeadTakesItItself";
+  private static final String RESERVATION =
+      SCHEDULES + "aReservationDoesNotWaitForAVisitAndStopsIt";
+  private static final String TASK = "scsi/ScsiTask";
+
+  /**
+   * A bug, and where it is found.
+   *
+   * @param shows part of what does not hold
+   */
+  record Sought(PlantedBug bug, String test, String shows) {
+    @Override
+    public String toString() {
+      return bug.name();
+    }
+  }
+
+  private static Sought bug(
+      String name, String file, String right, String wrong, String test, String shows) {
+    var bug = new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
+    return new Sought(bug, test, shows);
+  }
+
+  static List<Sought> bugs() {
+    return List.of(
+        bug(
+            "a head serves a visit without the range",
+            "ha/GuestCommands",
+            "if (visit == Visit.REFUSED) {",
+            "if (false) {",
+            THIRD_NODE,
+            "[writers]"),
+        bug(
+            "a head refuses a visit that it carries out",
+            "ha/GuestCommands",
+            "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN); return;",
+            "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN);",
+            THIRD_NODE,
+            "[writers]"),
+        bug(
+            "a head keeps the gate during a visit",
+            TASK,
+            "leave(); // as in enterAndHandle return new VisitingTask",
+            "return new VisitingTask",
+            RESERVATION,
+            "[the reservation]"),
+        bug(
+            "a refused visit is sent again",
+            TASK,
+            "return opcode.handler().run(this);",
+            """
+            SharedRanges ranges = unit().device().ranges();
+            if (modifies() && nexus.kind() == TargetNexus.Kind.OWN && ranges.areElsewhere(offset(), bytes())) {
+              leave();
+              return new VisitingTask(this, ranges).execute(unit().groups().neighbour());
+            }
+            return opcode.handler().run(this);
+            """,
+            THIRD_NODE,
+            "never ends"),
+        bug(
+            "a lost visit is repeated at once",
+            "ha/Errands",
+            "if (!errand.modifies()) {",
+            "if (!errand.modifies() || errand.isVisit()) {",
+            SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
+            "[the block]"),
+        bug(
+            "a head trusts the other one's judgement",
+            TASK,
+            "Admission.check(",
+            "if (nexus.kind() == TargetNexus.Kind.OWN) Admission.check(",
+            RESERVATION,
+            "[the write]"),
+        bug(
+            "a head passes an answer on without its lease",
+            "node/targets/HeadCommand",
+            "caller.ended(answer(result));",
+            "caller.ended(result);",
+            "node.targets.HeadCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
+            "[the answer]"),
+        bug(
+            "a head does not say by which record it has judged",
+            "ha/Errands",
+            "putLong(errand.version())",
+            "putLong(0)",
+            SCHEDULES + "aVisitDoesNotBeginAfterAReset",
+            "[writers]"),
+        bug(
+            "a visit waits for a long write",
+            TASK,
+            "isVisit = true; return unit == null || opcode.starter() == null || refusal != null || blocks == 0 || !hasTurn()",
+            "return unit == null || opcode.starter() == null || refusal != null || blocks == 0",
+            SCHEDULES + "visitsThatCrossWaitForNoLongWrite",
+            "[it ends]"));
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void isFound(Sought sought) throws Exception {
+    assertThat(new PlantedClasses(sought.bug()).failureOf(sought.test()))
+        .hasValueSatisfying(failure -> assertThat(failure).contains(sought.shows()));
+  }
+}

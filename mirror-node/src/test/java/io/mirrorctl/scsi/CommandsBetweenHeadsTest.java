@@ -1,0 +1,360 @@
+package io.mirrorctl.scsi;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.link.SimulatedLink;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/**
+ * Single schedules of commands that head A sends to head B, in simulated time. B is the master, and
+ * has the range of block 5.
+ */
+@ExtendWith(Silent.class)
+@Tag("safety")
+class CommandsBetweenHeadsTest {
+  private static final int BLOCK = MemoryDisk.BLOCK;
+  private static final String WRITE = "2a 00 00000005 00 0001 00";
+
+  /** A link that is silent for so long stays up. */
+  private static final Duration DELAY = Duration.ofMillis(100);
+
+  private final Simulation simulation = new Simulation(1);
+  private final SimulatedNode node = simulation.node("heads");
+  private final Env env = node.threadedEnv();
+  private final LunState state = Initiator.newState(1, env);
+  private final MemoryDisk disk = new MemoryDisk(18 << 20);
+
+  /** The heads that have written, in order. */
+  private final List<String> writers = new ArrayList<>();
+
+  private boolean isProxyMode;
+  private final Head b = new Head("B", 1, 5);
+  private final Head a = new Head("A", 2, 6);
+  private final SimulatedLink link = new SimulatedLink(simulation, a.end(), b.end());
+  private int hosts;
+
+  CommandsBetweenHeadsTest() {
+    simulation.run(Duration.ofSeconds(2)); // until the heads have heard each other's pings
+  }
+
+  /** A head, and the disk as it uses it. */
+  private final class Head extends ForwardingDevice implements SharedRanges {
+    private final String name;
+    private final int number;
+    private final ScsiTarget target;
+    private final CommandProxy proxy;
+
+    /** The blocks whose ranges it has. */
+    private final Set<Long> has = new HashSet<>();
+
+    /** A write waits for this before it begins. */
+    private CompletableFuture<Void> way = CompletableFuture.completedFuture(null);
+
+    private boolean adopts = true;
+    private int adopted;
+
+    Head(String name, int number, long block) {
+      super(disk);
+      this.name = name;
+      this.number = number;
+      this.target = new ScsiTarget("iqn.2026-01.test:disks", number);
+      this.proxy = new CommandProxy(_ -> Optional.of(target), env);
+      has.add(block);
+      var groups =
+          new TwoHeads(AccessState.NON_OPTIMIZED, number) {
+            @Override
+            public @Nullable MasterPath proxy() {
+              return isProxyMode ? proxy : null;
+            }
+
+            @Override
+            public @Nullable MasterPath neighbour() {
+              return isProxyMode ? null : proxy;
+            }
+          };
+      target.map(0, new LogicalUnit(this, Initiator.shape(BLOCK), state, groups, env));
+    }
+
+    SimulatedLink.End end() {
+      return new SimulatedLink.End(node, env, number, number, proxy);
+    }
+
+    Initiator host() {
+      return outcome(begin(() -> new Initiator(target, ++hosts, number)));
+    }
+
+    @Override
+    public long sizeBytes() {
+      return isProxyMode && number == 2 ? 0 : super.sizeBytes();
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      way.join();
+      super.write(offset, from, options);
+      writers.add(name);
+    }
+
+    @Override
+    public SharedRanges ranges() {
+      return this;
+    }
+
+    @Override
+    public boolean areElsewhere(long offset, long length) {
+      return !has.contains(offset / BLOCK);
+    }
+
+    @Override
+    public Visit visit(long offset, long length, boolean writes) {
+      return areElsewhere(offset, length) ? Visit.REFUSED : Visit.SERVED;
+    }
+
+    @Override
+    public void takeNext(long offset, long length) {
+      throw new AssertionError("no visit is the last one");
+    }
+
+    @Override
+    public boolean adoptWrite() {
+      adopted++;
+      return adopts;
+    }
+  }
+
+  /** Runs something on a simulated thread, until it has to wait. */
+  private <T> CompletableFuture<T> begin(Callable<T> work) {
+    var end = new CompletableFuture<T>();
+    env.io()
+        .execute(() -> {
+          try {
+            end.complete(work.call());
+          } catch (Exception | AssertionError e) {
+            end.completeExceptionally(e);
+          }
+        });
+    simulation.run(Duration.ofMillis(10));
+    return end;
+  }
+
+  private <T> T outcome(CompletableFuture<T> of) {
+    assertThat(simulation.runUntil(of::isDone, Duration.ofSeconds(10))).as("it ends").isTrue();
+    return of.join();
+  }
+
+  /** Sends a write of one block as a portal does: without a thread if that can be. */
+  private CompletableFuture<String> write(Initiator host, String cdb, int value) {
+    return begin(() -> {
+      ScsiCommand command = host.take(cdb);
+      ByteBuffer data = ByteBuffer.allocate(BLOCK).put(0, (byte) value);
+      var caller = new Waiting();
+      Batch batch = Batch.withoutFiles();
+      ScsiResult result = null;
+      if (command.start(batch, data, caller)) {
+        batch.submit();
+        result = caller.end.join();
+      }
+      for (int tries = 0; result == null && tries < 10; tries++) {
+        result = command.execute(data.rewind(), caller);
+      }
+      return result == null ? "never ends" : Initiator.outcome(result);
+    });
+  }
+
+  private static final class Waiting implements ScsiCommand.Caller {
+    private final CompletableFuture<@Nullable ScsiResult> end = new CompletableFuture<>();
+
+    @Override
+    public boolean mayBegin() {
+      return true;
+    }
+
+    @Override
+    public long countsFor() {
+      return Long.MAX_VALUE;
+    }
+
+    @Override
+    public long mayWaitFor() {
+      return Long.MAX_VALUE;
+    }
+
+    @Override
+    public void ended(@Nullable ScsiResult result) {
+      end.complete(result);
+    }
+  }
+
+  private CompletableFuture<String> send(Initiator host, String cdb, byte[] data) {
+    return begin(() -> Initiator.outcome(host.run(cdb, data)));
+  }
+
+  @Test
+  void theHeadThatGetsTheFlushKnowsOfTheWrite() {
+    Initiator host = a.host();
+
+    assertThat(outcome(write(host, "2a 08 00000005 00 0001 00", 1))).isEqualTo("GOOD");
+    assertThat(a.adopted).as("with FUA").isZero();
+    assertThat(outcome(write(host, WRITE, 2))).isEqualTo("GOOD");
+    assertThat(a.adopted).isOne();
+    assertThat(writers).containsExactly("B", "B");
+
+    a.adopts = false;
+    assertThat(outcome(write(host, WRITE, 3))).isEqualTo("GOOD");
+    assertThat(writers).containsExactly("B", "B", "B", "A");
+  }
+
+  @Test
+  void whereAThirdNodeHasTheRangeAHeadTakesItItself() {
+    b.has.clear();
+
+    assertThat(outcome(write(a.host(), WRITE, 1))).isEqualTo("GOOD");
+
+    simulation.run(DELAY);
+    assertThat(writers).as("writers").containsExactly("A");
+  }
+
+  @Test
+  void aReservationDoesNotWaitForAVisitAndStopsIt() {
+    Initiator host = a.host();
+    Initiator other = b.host();
+    link.fallSilent(DELAY);
+    CompletableFuture<String> write = write(host, WRITE, 1);
+
+    assertThat(send(other, "16 00000000 00", new byte[0]))
+        .as("the reservation")
+        .isCompletedWithValue("GOOD");
+
+    assertThat(outcome(write)).as("the write").isEqualTo("RESERVATION_CONFLICT");
+    assertThat(writers).isEmpty();
+  }
+
+  @Test
+  void aVisitDoesNotBeginAfterAReset() {
+    Initiator other = b.host();
+    isOvertaken(
+        a.host(),
+        () -> {
+          other.nexus().reset(0).orElseThrow().await();
+          return "GOOD";
+        });
+  }
+
+  @Test
+  void nothingBeginsAtTheMasterAfterAPreemptAndAbort() {
+    isProxyMode = true;
+    Initiator host = a.host();
+    Initiator other = b.host();
+    String register = "5f 00 00 0000 00000018 00";
+    assertThat(outcome(send(host, register, keys(0, 1)))).isEqualTo("GOOD");
+    assertThat(outcome(send(other, register, keys(0, 2)))).isEqualTo("GOOD");
+
+    isOvertaken(host, () -> Initiator.outcome(other.run("5f 05 01 0000 00000018 00", keys(2, 1))));
+  }
+
+  private static byte[] keys(long own, long other) {
+    return ByteBuffer.allocate(24).putLong(own).putLong(other).array();
+  }
+
+  private void isOvertaken(Initiator host, Callable<String> abort) {
+    link.fallSilent(DELAY);
+    CompletableFuture<String> write = write(host, WRITE, 1);
+
+    assertThat(begin(abort)).isCompletedWithValue("GOOD");
+
+    assertThat(outcome(write)).isEqualTo("TASK_ABORTED");
+    assertThat(writers).as("writers").isEmpty();
+    var _ = outcome(write(host, WRITE, 2)); // hears of it
+    assertThat(outcome(write(host, WRITE, 2))).isEqualTo("GOOD");
+    assertThat(writers).containsExactly("B");
+  }
+
+  /** B has not heard yet that the link is down, and begins the write late. */
+  @Test
+  void aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore() {
+    Initiator host = a.host();
+    b.way = new CompletableFuture<>();
+    simulation.after(Duration.ofMillis(500), () -> b.way.complete(null));
+    CompletableFuture<String> old = write(host, WRITE, 1);
+    link.fallSilent(Duration.ofSeconds(10));
+    link.breakOff();
+
+    assertThat(outcome(old)).isEqualTo("GOOD");
+    assertThat(outcome(write(host, WRITE, 2))).isEqualTo("GOOD");
+
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(disk.content()[5 * BLOCK]).as("the block").isEqualTo((byte) 2);
+  }
+
+  @Test
+  void aHeadThatADiskHoldsUpGetsNoMoreVisits() {
+    Initiator host = a.host();
+    b.has.add(7L);
+    String elsewhere = "2a 00 00000007 00 0001 00";
+    b.way = new CompletableFuture<>();
+    CompletableFuture<String> held = write(host, WRITE, 1);
+    simulation.run(Duration.ofSeconds(2));
+
+    assertThat(outcome(write(host, elsewhere, 1))).isEqualTo("GOOD");
+
+    b.way.complete(null);
+    assertThat(outcome(held)).isEqualTo("GOOD");
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(outcome(write(host, elsewhere, 2))).isEqualTo("GOOD");
+    assertThat(writers).containsExactly("A", "B", "B");
+  }
+
+  /** Each long write waits for the visit that its head has sent. */
+  @Test
+  void visitsThatCrossWaitForNoLongWrite() {
+    List<Initiator> all = List.of(a.host(), b.host(), a.host(), b.host());
+    String longWrite = "8a 00 0000000000000000 00008800 00 00";
+    byte[] data = new byte[17 << 20];
+    link.fallSilent(DELAY);
+
+    List<CompletableFuture<String>> writes =
+        List.of(
+            write(all.get(0), WRITE, 1),
+            write(all.get(1), "2a 00 00000006 00 0001 00", 1),
+            send(all.get(2), longWrite, data),
+            send(all.get(3), longWrite, data));
+
+    assertThat(writes).map(this::outcome).containsOnly("GOOD");
+  }
+
+  /** A does not know the size of the unit. */
+  @Test
+  void theMasterGetsNoPieceOfAWriteThatEndsOutside() {
+    isProxyMode = true;
+    Initiator host = a.host();
+    byte[] data = new byte[17 << 20];
+
+    assertThat(outcome(send(host, "8a 00 0000000000000801 00008800 00 00", data)))
+        .isEqualTo("5/2100");
+    assertThat(writers).isEmpty();
+    assertThat(outcome(send(host, "8a 00 0000000000000800 00008800 00 00", data)))
+        .isEqualTo("GOOD");
+  }
+}
