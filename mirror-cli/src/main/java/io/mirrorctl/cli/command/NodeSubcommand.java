@@ -127,7 +127,8 @@ abstract class NodeSubcommand extends Subcommand {
       change(console, request, deed);
       return;
     }
-    ArrayDetail before = ask(console, request);
+    ArrayDetail before = ask(console, new NodeRequest.Detail(array));
+    ArrayDetail _ = ask(console, request);
     ArrayDetail after =
         Waiting.await(
             console,
@@ -140,19 +141,15 @@ abstract class NodeSubcommand extends Subcommand {
   /** Fails if a disk was filled but for what no disk could read. */
   private static void checkWhole(ArrayDetail before, ArrayDetail after) throws CommandException {
     for (ArrayDetail.Member member : after.members()) {
-      long known =
+      boolean wasInSync =
           before.members().stream()
-              .filter(was -> was.path().equals(member.path()) && was.state().equals("in-sync"))
-              .mapToLong(ArrayDetail.Member::badBytes)
-              .sum();
-      if (member.badBytes() > known && !after.bitmap().kind().equals("clustered")) {
+              .anyMatch(was -> was.path().equals(member.path()) && was.state().equals("in-sync"));
+      if (!wasInSync && member.state().equals("in-sync") && member.badBytes() > 0) {
         throw new CommandException(
             ExitCode.FAILED,
             "%s lacks %s that no disk could read; mirrorctl examine %s shows where. Restore what lies there from a backup: writing over it mends it"
                 .formatted(
-                    member.path(),
-                    ByteSize.text(member.badBytes() - known),
-                    ShellWord.of(member.path())));
+                    member.path(), ByteSize.text(member.badBytes()), ShellWord.of(member.path())));
       }
     }
   }

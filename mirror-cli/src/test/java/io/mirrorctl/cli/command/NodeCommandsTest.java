@@ -34,6 +34,8 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 
 class NodeCommandsTest {
@@ -202,8 +204,9 @@ class NodeCommandsTest {
     assertThat(run.out()).contains("\nm: clean, 2 of 2 members in sync\n");
   }
 
-  @Test
-  void addWithWaitTellsWhatNoDiskCouldRead() throws IOException {
+  @ParameterizedTest
+  @ValueSource(strings = {"--bitmap=internal", "--cluster=c"})
+  void addWithWaitTellsWhatNoDiskCouldRead(String bitmap) throws IOException {
     SimDisk sick = new SimDisk("sick", NodeRig.DISK_BYTES);
     sick.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE); // no hole
     var exports = new NbdExports();
@@ -211,8 +214,8 @@ class NodeCommandsTest {
     Path socket = directory.resolve("sick.sock");
     try (var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports)) {
       String disk = "nbd+unix:///sick?socket=" + socket;
-      assertThat(Cli.run("create", "m", disk, "--assume-clean").code()).isZero();
-      done("assemble", "m", disk);
+      assertThat(Cli.run("create", "m", disk, "--assume-clean", bitmap).code()).isZero();
+      done("assemble", "m", disk, "--force"); // for this node alone
       done("grow", "m", "--members", 2);
       sick.inject(SimFault.reads(SectorRange.ofLength(5 << 11, 1), IoFailure.MEDIUM));
       Path added = rig.file("c", NodeRig.DISK_BYTES);

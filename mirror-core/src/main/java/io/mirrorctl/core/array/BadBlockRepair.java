@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.Map;
 import java.util.Optional;
 
 /**
@@ -40,17 +41,12 @@ final class BadBlockRepair {
     for (Leg leg : members.current().inSync()) {
       Member member = leg.member();
       BadBlockLog bad = bad(member, BadBlockLog.of(range));
-      BadBlockLog good = bad.isEmpty() ? bad : member.onDevice(rewrite(leg, bad, word));
+      BadBlockLog good = bad.isEmpty() ? bad : rewrite(leg, bad, word);
       if (member.logsLacks()) {
-        good.ranges().forEach(member.badBlocks()::written);
+        member.onDevice(good).ranges().forEach(member.badBlocks()::written);
         members.recordMended();
       } else if (!good.isEmpty()) {
-        member.badBlocks().repaired(good);
-        try {
-          members.change(set -> set);
-        } finally {
-          member.badBlocks().forgetRepaired(good);
-        }
+        members.unlog(Map.of(member, good));
       }
     }
   }

@@ -11,10 +11,14 @@ import java.util.concurrent.atomic.AtomicReference;
  *
  * <p>On an array that is not clustered the log is that of Linux. A member that is filled has there
  * what no other one could read, and a write over it makes it good. One that cannot take a write is
- * failed. On a clustered array that was made for it, places that a member cannot write are added.
- * That log changes with the set of members, while I/O is held on all nodes, and only then. So no
- * node writes to such a place before a repair has taken it out of the log. A write is done when
- * each of its sectors is on some member in sync.
+ * failed.
+ *
+ * <p>On a clustered array the log has those sectors too, and places that its member cannot write;
+ * see {@link io.mirrorctl.core.format.BadBlockPlaces} for which members have one. It changes with
+ * the set of members, while I/O is held on all nodes, and only then. A write over a logged place
+ * takes it out by such a change before it is acknowledged. But as in Linux, a node that has seen
+ * the member refuse a write leaves logged places out, until a repair has mended them. A write is
+ * done when each of its sectors is on some member in sync.
  *
  * <p>Units: sectors of the member device, data_offset included. Threading: any thread.
  */
@@ -33,7 +37,7 @@ final class BadBlocks {
   /** What all nodes have gone by since the last change of the members. */
   private volatile BadBlockLog agreed;
 
-  /** Good again, by a repair that other nodes have not heard of. */
+  /** Good again, by a write or repair that other nodes have not heard of. */
   private final AtomicReference<BadBlockLog> repaired = new AtomicReference<>(BadBlockLog.EMPTY);
 
   BadBlocks(BadBlockLog onDisk) {

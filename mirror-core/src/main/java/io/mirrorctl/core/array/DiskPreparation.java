@@ -78,7 +78,10 @@ final class DiskPreparation {
     if (force) { // Linux would go by an older superblock at its end, which no data may reach
       LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
-    boolean logged = array.kind() != BitmapKind.CLUSTERED || BadBlockPlaces.areOn(like);
+    boolean logged =
+        array.kind() != BitmapKind.CLUSTERED
+            || (BadBlockPlaces.areOn(like)
+                && !BadBlockPlaces.isTemporary(like, array.bitmap().header().slots()));
     Superblock own =
         like.toBuilder()
             .without(Feature.BAD_BLOCKS)

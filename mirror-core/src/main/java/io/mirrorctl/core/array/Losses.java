@@ -48,7 +48,7 @@ record Losses(ImmutableMap<Member, Verdict> verdicts) {
       if (verdict.stays() && member.canLog(verdict.bad())) {
         boolean isFilled = next.find(member).filter(Leg::isRecovering).isPresent();
         BadBlockLog lost = isFilled ? BadBlockLog.EMPTY : next.lost(verdict.bad(), member);
-        member.badBlocks().add(member.onDevice(verdict.bad().without(lost)));
+        member.log(verdict.bad().without(lost));
       }
     });
   }

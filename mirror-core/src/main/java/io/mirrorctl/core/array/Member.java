@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
@@ -24,6 +25,7 @@ import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One disk of an array: its device and what its superblock says of the disk alone. Offsets here are
@@ -47,6 +49,13 @@ final class Member {
   private final ReentrantLock pages = new ReentrantLock();
 
   private boolean closed;
+
+  /** Whether this node has seen it refuse a write: then logged places are not tried any more. */
+  private volatile boolean writeErrorSeen;
+
+  /** Where the slots lie, once it may need a temporary log. */
+  private volatile @Nullable BitmapArea logBeside;
+
   private volatile Superblock superblock;
 
   /** What was sent last to be its superblock: it may have that also if the write failed. */
@@ -417,7 +426,20 @@ final class Member {
     }
   }
 
-  /** Those of these sectors of the array for which it has no good data, and gets none. */
+  void sawWriteError() {
+    writeErrorSeen = true;
+  }
+
+  /**
+   * The logged sectors that a write of this range goes to. If it has just succeeded, they are good.
+   */
+  BadBlockLog overwrittenIn(SectorRange range) {
+    return writeErrorSeen || badBlocks.isEmpty()
+        ? BadBlockLog.EMPTY
+        : badAmong(BadBlockLog.of(range));
+  }
+
+  /** Those of these sectors of a clustered array for which it has no good data. */
   BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : lackedAmong(sectors);
   }
@@ -436,11 +458,41 @@ final class Member {
 
   /** Whether its log has room for these sectors of the array. */
   boolean canLog(BadBlockLog bad) {
-    return logsBadBlocks()
-        && badBlocks
-            .log()
-            .with(onDevice(bad))
-            .fits(superblock.bblogShift(), superblock.bblogSize());
+    BadBlockLog all = badBlocks.log().with(onDevice(bad));
+    return withLog().filter(own -> all.fits(own.bblogShift(), own.bblogSize())).isPresent();
+  }
+
+  /**
+   * Lets a member of a clustered array have a temporary log from now on, if it needs one.
+   *
+   * @param bitmap where its slots lie
+   * @return whether it has a log, or room for one
+   */
+  boolean allowLog(BitmapArea bitmap) {
+    logBeside = bitmap;
+    return withLog().isPresent();
+  }
+
+  private Optional<Superblock> withLog() {
+    Superblock own = superblock;
+    return BadBlockPlaces.areOn(own)
+        ? Optional.of(own)
+        : Optional.ofNullable(logBeside)
+            .flatMap(bitmap -> BadBlockPlaces.withTemporaryLog(own, bitmap));
+  }
+
+  /** Logs sectors of the array with the change that has begun; it {@link #canLog} them. */
+  void log(BadBlockLog bad) {
+    superblock = withLog().orElseThrow();
+    badBlocks.add(onDevice(bad));
+  }
+
+  /** Gives up a temporary log that is empty, with the change that has begun. */
+  void dropUnusedLog(int slots) {
+    if (badBlocks.isEmpty() && BadBlockPlaces.isTemporary(superblock, slots)) {
+      superblock =
+          superblock.toBuilder().without(Feature.BAD_BLOCKS).bblogSize(0).bblogOffset(0).build();
+    }
   }
 
   /**

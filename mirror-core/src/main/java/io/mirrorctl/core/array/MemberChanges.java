@@ -11,6 +11,7 @@ import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
@@ -348,6 +349,22 @@ final class MemberChanges {
   void recordMended() throws IOException {
     if (isAnyMended()) {
       var _ = change(set -> set);
+    }
+  }
+
+  /**
+   * Takes places out of the logs of a clustered array, on all nodes. A log without room for two
+   * ranges in place of one stays as it is.
+   *
+   * @param good sectors of the array that these members hold durably; the caller has their range
+   */
+  void unlog(Map<Member, BadBlockLog> good) throws IOException {
+    good.forEach((member, sectors) -> member.badBlocks().repaired(member.onDevice(sectors)));
+    try {
+      var _ = change(set -> set);
+    } finally {
+      good.forEach(
+          (member, sectors) -> member.badBlocks().forgetRepaired(member.onDevice(sectors)));
     }
   }
 

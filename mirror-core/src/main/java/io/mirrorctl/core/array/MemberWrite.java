@@ -11,7 +11,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.util.HashSet;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 
 /**
@@ -63,6 +65,9 @@ final class MemberWrite {
   /** Members that have done it. */
   private final Set<Member> done = new HashSet<>(4);
 
+  /** The logged places of a clustered array that it has made good. */
+  private Map<Member, BadBlockLog> overwritten = Map.of();
+
   /**
    * @param writes deals with members that fail
    * @param range where it writes
@@ -110,9 +115,23 @@ final class MemberWrite {
       if (!range.isEmpty() && (suspended.isShared() || isAnyBad())) {
         // another node may have copied old data over it, or the member with the rest is lost
         done.clear();
+        overwritten = Map.of();
       }
       outcome = attempt();
     }
+    if (!overwritten.isEmpty()) {
+      members.unlog(overwritten);
+      if (!members.current().lost(BadBlockLog.of(range), null).isEmpty()) {
+        failed.run();
+        throw isLogged();
+      }
+    }
+  }
+
+  private DeviceException isLogged() {
+    return new DeviceException(
+        IoFailure.MEDIUM,
+        "some of sectors %s are in the bad-block logs of all in-sync members".formatted(range));
   }
 
   /**
@@ -206,6 +225,7 @@ final class MemberWrite {
         members.missed();
       }
       if (!failures.isEmpty() || isAnyBad()) {
+        noteOverwritten(targets);
         boolean isLoss =
             !failures.isEmpty() && failures.stream().allMatch(Legs.Failure::isLossOnly);
         nowhere = !isDone(failures) && !isLoss;
@@ -217,9 +237,7 @@ final class MemberWrite {
       exit();
     }
     if (failures.isEmpty() && nowhere) {
-      throw new DeviceException(
-          IoFailure.MEDIUM,
-          "some of sectors %s are in the bad-block logs of all in-sync members".formatted(range));
+      throw isLogged();
     }
     if (failures.isEmpty()) {
       return withoutFailure;
@@ -237,13 +255,23 @@ final class MemberWrite {
     return Outcome.FAILED;
   }
 
+  private void noteOverwritten(List<Leg> targets) {
+    overwritten = new LinkedHashMap<>(overwritten);
+    for (Leg leg : targets) {
+      Member member = leg.member();
+      overwritten.put(
+          member, done.contains(member) ? member.overwrittenIn(range) : BadBlockLog.EMPTY);
+    }
+    overwritten.values().removeIf(BadBlockLog::isEmpty);
+  }
+
   /** To be asked inside the gate: else a change may have settled which members were left out. */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
   }
 
   private boolean isAnyBad() {
-    for (Leg leg : members.current().inSync()) {
+    for (Leg leg : members.current().receiving()) {
       if (!leg.member().badBlocks().isEmpty()) {
         return true;
       }
@@ -269,7 +297,9 @@ final class MemberWrite {
               .orElse(BadBlockLog.EMPTY);
       if ((done.contains(member) || !refused.isEmpty()) && !members.isCondemned(member)) {
         somewhere = true;
-        missing = missing.and(refused.with(member.badAmong(missing)));
+        BadBlockLog logged =
+            member.badAmong(missing).without(overwritten.getOrDefault(member, BadBlockLog.EMPTY));
+        missing = missing.and(refused.with(logged));
       }
     }
     return failures.isEmpty() ? !somewhere || missing.isEmpty() : somewhere && missing.isEmpty();

@@ -6,11 +6,13 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
  * A write to a member that logs its bad blocks: it goes around those that are known, and finds out
- * which others there are. Sectors are the array's.
+ * which others there are. Then it tries the known ones, unless the member has refused a write
+ * before. Sectors are the array's.
  */
 final class PartialWrite {
   /** What failed is tried again in about so many parts. */
@@ -59,7 +61,18 @@ final class PartialWrite {
       }
     }
     if (!write.refused.isEmpty()) {
+      member.sawWriteError();
       throw new BadSectors(member, write.refused, write.cause);
+    }
+    List<SectorRange> logged = member.overwrittenIn(range).ranges();
+    for (SectorRange bad : logged) {
+      if (!write.attempt(bad)) {
+        member.sawWriteError();
+        return;
+      }
+    }
+    if (!logged.isEmpty()) {
+      member.flush(); // a place that has left the log must never show what it held before
     }
   }
 

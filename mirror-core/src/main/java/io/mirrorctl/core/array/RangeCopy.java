@@ -1,11 +1,14 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -14,23 +17,23 @@ import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 
 /**
  * Copies a range from the member that reads are served from to others (resync and recovery), or
  * from another one where {@link LateData} says so. The range is held, so no write comes in between.
  * A target that fails is failed; a source that cannot be read makes way for the next one, and is
- * failed when it cannot be mended. Of an array that is not clustered a member that is filled gets
- * all that can be read, and has the rest in its bad-block log.
+ * failed when it cannot be mended. A member that is filled gets all that can be read, and has the
+ * rest in its bad-block log.
  */
 final class RangeCopy {
-  private static final String NO_ROOM = "it has no room to log what no member holds";
-
   private final MemberChanges members;
   private final IoGate gate;
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ReadRepair repair;
   private final ReadPolicy policy;
+  private final Supplier<WriteIntentBitmap> bitmap;
   private final LateData late;
   private final LargestSector unit;
   private final AlignedBuffers buffers;
@@ -43,6 +46,7 @@ final class RangeCopy {
     this.writes = parts.writes();
     this.repair = repair;
     this.policy = parts.options().readPolicy();
+    this.bitmap = parts.bitmap();
     this.late = new LateData(parts.cluster().late());
     this.unit = parts.unit();
     this.buffers = parts.buffers();
@@ -93,7 +97,8 @@ final class RangeCopy {
     try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       BadBlockLog lost = members.current().lost(all, null);
-      Result result = areTold(lost, wanted) ? Result.DONE : Result.CHANGED;
+      Result result =
+          areLogged(lost, targets(members.current(), null, wanted)) ? Result.DONE : Result.CHANGED;
       for (SectorRange part : members.current().alike(all.without(lost))) {
         for (SectorRange piece : late.alike(part)) {
           if (result == Result.DONE) {
@@ -110,18 +115,24 @@ final class RangeCopy {
     }
   }
 
-  /** Whether the targets that are being filled have it in their logs that they do not get this. */
-  private boolean areTold(BadBlockLog lost, Predicate<Leg> wanted) {
-    boolean all = true;
-    if (!lost.isEmpty()) {
-      for (Leg leg : targets(members.current(), null, wanted)) {
-        if (!lost.without(leg.member().badAmong(lost)).isEmpty()) {
-          members.lacks(leg.member(), lost);
-          all = false;
-        }
+  /**
+   * Has targets log that they do not get these sectors; answers whether all of them have. On a
+   * clustered array that takes a change on all nodes. A member without room for them is failed.
+   */
+  private boolean areLogged(BadBlockLog lost, List<Leg> targets) throws IOException {
+    List<Member> lacking =
+        targets.stream().map(Leg::member).filter(member -> !member.isKnownToLack(lost)).toList();
+    if (lacking.isEmpty()) {
+      return true;
+    }
+    for (Member member : lacking) {
+      boolean isNoted = canLog(member) && member.logsLacks() && member.lacks(lost);
+      if (!isNoted) {
+        members.lacks(member, lost);
       }
     }
-    return all;
+    members.awaitSettled();
+    return lacking.stream().allMatch(member -> member.isKnownToLack(lost));
   }
 
   private Result copyHeld(SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer)
@@ -190,12 +201,13 @@ final class RangeCopy {
     }
     buffer.clear().limit((int) range.lengthBytes());
     List<Legs.Failure> failures = new ArrayList<>();
+    List<Leg> targets;
     gate.enter();
     try {
       if (members.current() != set) {
         return Result.CHANGED;
       }
-      List<Leg> targets =
+      targets =
           targets(set, mended, wanted).stream()
               .filter(leg -> !salvages || !isAlone(set, leg)) // whose own data that would be
               .toList();
@@ -203,38 +215,33 @@ final class RangeCopy {
         int at = (int) (part.startBytes() - range.startBytes());
         failures.addAll(fill(targets, part, buffer.slice(at, (int) part.lengthBytes())));
       }
-      if (!lost.isEmpty()) {
-        failures.addAll(note(lost, targets));
-      }
     } finally {
       gate.exit();
     }
-    return ended(failures);
-  }
-
-  /** Has members that are being filled log what they do not get; answers with those that cannot. */
-  private static List<Legs.Failure> note(BadBlockLog lost, List<Leg> targets)
-      throws DeviceException {
-    List<Legs.Failure> full = new ArrayList<>();
+    if (ended(failures) != Result.DONE) {
+      return Result.CHANGED;
+    }
     for (Leg leg : targets) {
       if (leg.isInSync() && !leg.member().isKnownToLack(lost)) {
         throw new DeviceException(IoFailure.MEDIUM, "nobody can read sectors " + lost.ranges());
       }
-      if (leg.isRecovering() && !leg.member().lacks(lost)) {
-        full.add(new Legs.Failure(leg, new DeviceException(IoFailure.NO_SPACE, NO_ROOM)));
-      }
     }
-    return full;
+    return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;
   }
 
-  /**
-   * Whether it has in its log that it does not hold this, or can be told while it is being filled.
-   * On a clustered array that takes a change on all nodes.
-   */
-  private static boolean notesLacks(Leg leg, SectorRange range) {
+  /** Whether it has in its log that it does not hold this, or can log that while it is filled. */
+  private boolean notesLacks(Leg leg, SectorRange range) {
     Member member = leg.member();
-    return member.logsLacks()
-        && (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()));
+    return (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()))
+        && canLog(member);
+  }
+
+  private boolean canLog(Member member) {
+    Superblock own = member.superblock();
+    WriteIntentBitmap bits = bitmap.get();
+    return own.has(Feature.CLUSTERED)
+        ? member.allowLog(SlotStorage.area(own, bits.geometry(), bits.header().slots()))
+        : member.logsLacks();
   }
 
   private static boolean isAlone(MemberSet set, Leg leg) {

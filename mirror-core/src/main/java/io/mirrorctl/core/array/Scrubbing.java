@@ -131,7 +131,7 @@ public final class Scrubbing {
         all.stream()
             .filter(leg -> leg.member().canRead(part.startBytes(), part.lengthBytes()))
             .count();
-    return holders < 2 && all.size() > 1 && all.stream().allMatch(leg -> leg.member().logsLacks());
+    return holders < 2 && all.size() > 1;
   }
 
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {

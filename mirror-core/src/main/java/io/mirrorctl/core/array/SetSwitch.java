@@ -45,6 +45,10 @@ final class SetSwitch implements SetCommits.Durability {
     if (array.isReadOnly()) {
       return List.of();
     }
+    if (array.kind() == BitmapKind.CLUSTERED) {
+      int slots = array.bitmap().header().slots();
+      next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
+    }
     List<Legs.Failure> failures = writeSlots(before, next, incomplete);
     if (failures.isEmpty()) {
       failures = changeBitmap(next);
@@ -137,7 +141,7 @@ final class SetSwitch implements SetCommits.Durability {
       }
       BadBlocks bad = leg.member().badBlocks();
       boolean hasLacks = !sameKind && leg.isInSync() && !bad.isEmpty();
-      if (leg.member().logsBadBlocks() ? bad.settle() : hasLacks) {
+      if (leg.member().logsLacks() ? hasLacks : bad.settle()) {
         array.happened(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
       }
     }

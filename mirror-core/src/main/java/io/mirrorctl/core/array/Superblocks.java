@@ -222,9 +222,7 @@ final class Superblocks {
             SuperblockCodec.encode(next),
             WriteOption.ONLY_DURABLE);
     member.superblock(next);
-    if (logged) {
-      member.badBlocks().stored(log);
-    }
+    member.badBlocks().stored(log);
   }
 
   /** Answers with the superblock that tells where the log is now. */

@@ -187,7 +187,7 @@ class SharedBadBlocksTest {
       assertThat(logged(disks.get(0)).sectors()).as("still bad").isEqualTo(2 * PIECE / 512);
       disks.get(0).heal();
       disks.get(1).heal();
-      two.write(0, 3, CHUNK);
+      one.write(0, 3, CHUNK); // it has seen the disk refuse, and does not try again
       assertThat(logged(disks.get(0)).sectors()).isEqualTo(2 * PIECE / 512);
       repair(one);
       for (SimDisk disk : disks) {

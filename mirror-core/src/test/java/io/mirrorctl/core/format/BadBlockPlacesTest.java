@@ -4,6 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MemberLayout.Outcome;
+import java.util.List;
+import java.util.Optional;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvFileSource;
@@ -41,6 +43,40 @@ class BadBlockPlacesTest {
             assertThat(BadBlockPlaces.other(BadBlockPlaces.other(each))).isEqualTo(each);
           }
         }
+      }
+    }
+  }
+
+  @Test
+  void aTemporaryLogLiesBesideAllElseAndIsKnownByTheSuperblock() {
+    for (long mebibytes = 4; mebibytes < 1L << 24; mebibytes = mebibytes * 3 / 2) {
+      for (int nodes = 2; nodes <= 256; nodes++) {
+        if (MemberLayout.plan(mebibytes << 11, 0, BitmapKind.CLUSTERED, nodes, 0)
+            instanceof Outcome.Fits(MemberLayout layout)) {
+          checkTemporary(layout);
+        }
+      }
+    }
+  }
+
+  private static void checkTemporary(MemberLayout layout) {
+    BitmapArea bitmap = layout.bitmapArea().orElseThrow();
+    Superblock usual =
+        member(
+            layout.dataOffset(), (int) BadBlockPlaces.first(layout.dataOffset(), layout.slots()));
+    assertThat(BadBlockPlaces.isTemporary(usual, layout.slots())).isFalse();
+    Superblock without = member(layout.dataOffset(), 0).toBuilder().bblogSize(0).build();
+    Optional<Superblock> with = BadBlockPlaces.withTemporaryLog(without, bitmap);
+    assertThat(with.isPresent() || layout.slots() > 32).as("%s", layout).isTrue();
+    if (with.isPresent()) {
+      int offset = with.get().bblogOffset();
+      for (int each : new int[] {offset, BadBlockPlaces.other(offset)}) {
+        Superblock member = member(layout.dataOffset(), each);
+        assertThat(BadBlockPlaces.isTemporary(member, layout.slots())).isTrue();
+        assertThat(ClaimArea.log(member).overlaps(bitmap.range())).isFalse();
+        assertThat(ClaimArea.of(member, bitmap)).isEqualTo(layout.claimArea());
+        List<SectorRange> used = List.of(bitmap.range(), layout.claimArea().orElseThrow().range());
+        assertThat(NoteArea.of(member, used)).isEqualTo(NoteArea.of(without, used));
       }
     }
   }
