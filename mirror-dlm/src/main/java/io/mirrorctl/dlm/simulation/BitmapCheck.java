@@ -2,6 +2,8 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockLogRead;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.Feature;
@@ -24,8 +26,8 @@ import java.util.stream.IntStream;
 /**
  * Invariants I1 and I2, by what stands on the disks: each member that counts as in sync holds
  * everything that was acknowledged, and where they differ, a bit of some slot is set on each of
- * them, but for those that have failed since they came in. Looked at after every write that takes
- * effect.
+ * them, but for those that have failed since they came in. A member does not hold what is in its
+ * bad-block log. Looked at after every write that takes effect.
  */
 final class BitmapCheck {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -189,21 +191,40 @@ final class BitmapCheck {
 
   /** Finds out in which of these sectors members in sync differ. */
   private void compare(List<SharedDisk> inSync, int start, int end) {
-    byte[] first = null;
     differing.clear(start, end);
+    byte[][] holder = new byte[end - start][]; // the data of the first member that holds a sector
     for (SharedDisk disk : inSync) {
       byte[] data = data(disk, start, end);
-      int known = Math.clamp(oracle.sectors() - start, 0, end - start); // behind is a redo area
-      checkHeld(disk, start, Arrays.copyOf(data, 512 * known));
-      first = first == null ? data : first;
-      for (int sector = start; sector < end; sector++) {
-        int from = (sector - start) * 512;
-        if (!Arrays.equals(first, from, from + 512, data, from, from + 512)) {
-          differing.set(sector);
+      for (SectorRange part : held(disk, start, end)) {
+        int known = Math.clamp(oracle.sectors(), (int) part.start(), (int) part.end());
+        int at = 512 * (int) (part.start() - start); // after the known ones is a redo area
+        checkHeld(disk, (int) part.start(), Arrays.copyOfRange(data, at, 512 * (known - start)));
+        for (int i = (int) part.start() - start; i < part.end() - start; i++) {
+          holder[i] = holder[i] == null ? data : holder[i];
+          if (!Arrays.equals(holder[i], 512 * i, 512 * i + 512, data, 512 * i, 512 * i + 512)) {
+            differing.set(start + i);
+          }
         }
       }
     }
     checkMarked(inSync);
+  }
+
+  /** Those of these sectors of the array that are not in the disk's bad-block log. */
+  List<SectorRange> held(SharedDisk disk, int start, int end) {
+    Superblock own = superblock(disk).orElseThrow();
+    BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
+    if (!own.has(Feature.BAD_BLOCKS)) {
+      return all.ranges();
+    }
+    long place = (own.superOffset() + own.bblogOffset()) * 512;
+    ByteBuffer bytes = ByteBuffer.wrap(disk.storage().peek(place, own.bblogSize() * 512));
+    BadBlockLogRead read =
+        BadBlockLog.decode(bytes, own.bblogShift(), disk.storage().sizeBytes() / 512);
+    if (read instanceof BadBlockLogRead.Valid(BadBlockLog log)) {
+      return all.without(log.moved(-own.dataOffset())).ranges();
+    }
+    throw new AssertionError("%s has no valid bad-block log: %s".formatted(disk.name(), read));
   }
 
   boolean isInSync(SharedDisk disk) {
@@ -237,9 +258,15 @@ final class BitmapCheck {
 
   /** This sector was written, and the client has its answer. */
   void acknowledged(int sector) {
-    for (SharedDisk disk : inSync()) {
+    List<SharedDisk> holders =
+        inSync().stream().filter(disk -> !held(disk, sector, sector + 1).isEmpty()).toList();
+    for (SharedDisk disk : holders) {
       checkHeld(disk, sector, data(disk, sector, sector + 1));
     }
+    Invariant.check(
+        !holders.isEmpty() || inSync().isEmpty(),
+        "I1: sector %d is in the bad-block logs of all members in sync",
+        sector);
   }
 
   private void checkHeld(SharedDisk disk, int first, byte[] data) {

@@ -38,6 +38,8 @@ enum Fault {
   NO_SPACE,
   /** No disk can read or write some sectors. */
   BAD_EVERYWHERE,
+  /** No disk can read some sectors any more, and a member is failed and filled again. */
+  LOST_SECTORS,
   /** A node does not reach a disk. */
   LOST_PATH,
   /** What a node asks of a disk comes there seconds later. */

@@ -82,6 +82,7 @@ final class Faults {
       case NO_STORAGE -> loseStorage();
       case NO_SPACE -> fill();
       case BAD_EVERYWHERE -> spoilAll();
+      case LOST_SECTORS -> loseSectors(host);
       case LOST_PATH -> losePath(host, any(world.disks()));
       case CLOGGED_PATH -> clogPath(host, any(world.disks()));
       case LOST_WAY -> loseWay(host, any(world.disks()));
@@ -320,6 +321,16 @@ final class Faults {
           return List.of(
               SimFault.reads(range, IoFailure.MEDIUM), SimFault.writes(range, IoFailure.MEDIUM));
         });
+  }
+
+  /** Where clients come seldom: each of their read errors holds the copying up. */
+  private void loseSectors(Host host) {
+    long first =
+        World.DATA / 512 + world.place(host) + World.REACH / 2 + random.nextInt(World.REACH / 2);
+    var range = SectorRange.ofLength(first, 1 + random.nextInt(2));
+    world.trace().say("FAULT: no disk can read sectors %s", range);
+    world.disks().forEach(disk -> disk.fail(SimFault.reads(range, IoFailure.MEDIUM)));
+    failMember(host);
   }
 
   /** Where members are being copied, else where clients write at the moment. */

@@ -288,6 +288,13 @@ public record Profile(
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2))
               .withDiskTimeout(100)
               .goingOn(3000),
+          // members are filled while no disk can read some sectors, and nodes die
+          MEMBERS
+              .named("rescue")
+              .with(ImmutableList.of(LOST_SECTORS, LOST_SECTORS, LOST_SECTORS, KILL, POWER_CUT))
+              .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
+              .with(new Load(Where.TOGETHER, 3, 60_000, 40_000, 2))
+              .goingOn(5000),
           // no member fails: what was read after a power cut may be on that one alone
           MEMBERS
               .named("coherent-power")

@@ -14,6 +14,7 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -394,16 +395,22 @@ final class World {
   }
 
   private void checkMembers() {
-    List<SharedDisk> inSync = disks.stream().filter(bitmaps::isInSync).toList();
-    byte[] first = data(inSync.getFirst());
-    for (SharedDisk disk : inSync) {
-      int differs = Arrays.mismatch(first, data(disk));
-      Invariant.check(
-          differs < 0,
-          "I2: %s differs from %s in sector %d",
-          disk.name(),
-          inSync.getFirst().name(),
-          differs / 512);
+    byte[] first = new byte[ARRAY_SECTORS * 512];
+    var held = new BitSet();
+    for (SharedDisk disk : disks.stream().filter(bitmaps::isInSync).toList()) {
+      byte[] data = data(disk);
+      for (SectorRange part : bitmaps.held(disk, 0, ARRAY_SECTORS)) {
+        for (int sector = (int) part.start(); sector < part.end(); sector++) {
+          int at = 512 * sector;
+          Invariant.check(
+              !held.get(sector) || Arrays.equals(first, at, at + 512, data, at, at + 512),
+              "I2: %s differs from another member in sector %d",
+              disk.name(),
+              sector);
+          System.arraycopy(data, at, first, at, 512);
+          held.set(sector);
+        }
+      }
     }
     for (SectorHistory history : disputed) {
       int sector = history.sector();
@@ -415,7 +422,9 @@ final class World {
       history.read(history.begin(), block.version(oracle, first, 512 * block.first()));
       history.check();
     });
-    oracle.checkAfterProgramDied(first);
+    int[] least = oracle.beforeRead(0, sectors);
+    Arrays.setAll(least, sector -> held.get(sector) ? least[sector] : 0); // else reads fail
+    oracle.check(first, least);
   }
 
   private static byte[] data(SharedDisk disk) {

@@ -5,12 +5,35 @@ import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
-/** Bugs that let another disk pass for a member after a connection was lost. */
+/**
+ * Bugs that let another disk pass for a member after a connection was lost, or its old data for
+ * good ones.
+ */
 final class PlantedDiskBugs {
   private PlantedDiskBugs() {}
 
   static final List<PlantedBug> ALL =
       List.of(
+          bug(
+              "unlogged",
+              "a member is filled without sectors that no disk can read, and does not log them",
+              "core/array/RangeCopy",
+              "return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;",
+              "return Result.DONE;"),
+          bug(
+              "unwritten",
+              "a sector leaves the bad-block log though the write did not go there",
+              "core/array/PartialWrite",
+              "if (!write.attempt(bad)) {",
+              "if (bad.isEmpty()) {"),
+          bug(
+                  "logged",
+                  "a write is acknowledged while the only members that have it log it as bad",
+                  "core/array/MemberWrite",
+                  "if (!overwritten.isEmpty()) {",
+                  "if (false) {")
+              .harmlessAs(
+                  "too rare in lives; `SharedLostSectorsTest.aWriteMendsALostSectorForAllNodes` finds it"),
           bug(
               "half-known",
               "any disk of the array passes for the member",
