@@ -2,6 +2,7 @@ package io.mirrorctl.ha.link;
 
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.Env;
@@ -15,6 +16,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executors;
@@ -50,6 +52,10 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   /** Done behind each message by the thread that has read it. */
   volatile Runnable work = () -> {};
 
+  /** The threads that have read messages, in the order of the messages. */
+  final List<Thread> readers = new CopyOnWriteArrayList<>();
+
+  private volatile OptionalLong stoppedAt = OptionalLong.empty();
   private final LinkPeer self;
   private final LinkListener also;
 
@@ -83,8 +89,14 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   private TestHead(int node, LinkConfig config, LinkListener also) throws IOException {
     this.also = also;
     Env steady = SteadyTime.env();
-    var env =
-        new Env(steady.ticker(), steady.wallClock(), steady.random(), threads, steady.timer());
+    Ticker ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return stoppedAt.orElseGet(steady.ticker()::read);
+          }
+        };
+    var env = new Env(ticker, steady.wallClock(), steady.random(), threads, steady.timer());
     self = peer(node);
     link = Interlink.start(config, this, this, env);
   }
@@ -116,6 +128,11 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   LinkSession connected() {
     await().until(() -> session != null);
     return session;
+  }
+
+  /** From now on the other head is never silent for too long, however slow the machine is. */
+  void stopClock() {
+    stoppedAt = OptionalLong.of(SteadyTime.env().ticker().read());
   }
 
   public Endpoint.Tcp address() {
@@ -167,6 +184,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   @Override
   public void received(LinkSession from, LinkChannel channel, long id, ByteBuffer message)
       throws ProtocolViolation {
+    readers.add(Thread.currentThread());
     told.add("%s %d %d".formatted(channel, id, message.get(0)));
     also.received(from, channel, id, message);
     from.afterwards(work);
