@@ -5,6 +5,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ZooKeeperPlace;
 import java.nio.file.Path;
@@ -165,7 +166,7 @@ final class ClusterOptions {
    * @param node the node's name
    * @throws IllegalArgumentException if they cannot be meant
    */
-  Optional<ClusterConfig> config(String node) {
+  Optional<ClusterConfig> config(String node) throws CommandException {
     if (cluster.isEmpty()) {
       if (Stream.of(
               zookeeper,
@@ -197,7 +198,7 @@ final class ClusterOptions {
             node,
             number.map(OptionalInt::of).orElseGet(OptionalInt::empty),
             zookeeper.map(this::servers),
-            embedded.map(this::own),
+            embedded.isPresent() ? Optional.of(own(embedded.get())) : Optional.empty(),
             session(),
             fence.filter(text -> !text.equals(BY_RESERVATIONS)).map(ClusterOptions::fenceCommand),
             fence.filter(BY_RESERVATIONS::equals).isPresent(),
@@ -270,7 +271,7 @@ final class ClusterOptions {
         new ZooKeeperOptions.Tls(trustStore.get(), trustStorePassword, keyStore, keyStorePassword));
   }
 
-  private EmbeddedZooKeeper.Options own(String directory) {
+  private EmbeddedZooKeeper.Options own(String directory) throws CommandException {
     if (user.isPresent() || jaas.isPresent() || trustStore.isPresent() || keyStore.isPresent()) {
       throw new IllegalArgumentException(
           "the embedded ZooKeeper has neither users nor TLS; run one of its own for that");
@@ -295,7 +296,7 @@ final class ClusterOptions {
     return options.withHost(address.getHost()).withPort(address.getPort());
   }
 
-  private Path defaultDirectory() {
+  private Path defaultDirectory() throws CommandException {
     ClusterConfig.root(cluster.orElseThrow()); // a name that is no directory is refused
     return StateDirectory.ours().resolve(cluster.get());
   }

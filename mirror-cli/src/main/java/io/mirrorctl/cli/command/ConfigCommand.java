@@ -4,8 +4,11 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.Map;
+import java.util.Optional;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
 import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.dataformat.yaml.YAMLMapper;
 import tools.jackson.dataformat.yaml.YAMLWriteFeature;
@@ -13,7 +16,7 @@ import tools.jackson.dataformat.yaml.YAMLWriteFeature;
 @Command(
     name = "config",
     description = {
-      "Print a configuration file that brings back what runs now.",
+      "Print a configuration file that brings back what runs now, or check a file.",
       "It has the options that the node was started with, and its arrays with the disks that they"
           + " have now: mirrorctl config > n1.yaml, and next time mirrorctl node --config n1.yaml."
     })
@@ -24,8 +27,19 @@ final class ConfigCommand extends NodeSubcommand {
           .enable(YAMLWriteFeature.MINIMIZE_QUOTES, YAMLWriteFeature.INDENT_ARRAYS_WITH_INDICATOR)
           .build();
 
+  @Option(
+      names = "--check",
+      paramLabel = "FILE",
+      description =
+          "Only check whether a node can start with this file. Starts nothing, and needs no"
+              + " running node. Exit code 2 if the file is wrong.")
+  private Optional<Path> check;
+
   @Override
   ExitCode run(Console console) throws IOException, InterruptedException {
+    if (check.isPresent()) {
+      return NodeCommand.check(check.get(), console);
+    }
     Map<String, Object> keys = ask(console, new NodeRequest.Config());
     console
         .out()

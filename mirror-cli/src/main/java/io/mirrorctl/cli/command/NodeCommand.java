@@ -8,6 +8,7 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNames;
 import io.mirrorctl.node.daemon.ControlSocket;
@@ -28,6 +29,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
+import picocli.CommandLine;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
@@ -153,6 +155,14 @@ final class NodeCommand extends DiskSubcommand {
           "Start nothing. Only check whether a node can start with these options and this file.")
   private boolean check;
 
+  /** Does what {@code node --config FILE --check} does. */
+  static ExitCode check(Path file, Console console) throws IOException, InterruptedException {
+    String[] arguments = {"node", "--config=" + file, "--check"};
+    CommandLine all = Mirrorctl.commandLineFor(arguments).setErr(console.err());
+    NodeCommand node = all.parseArgs(arguments).asCommandLineList().getLast().getCommand();
+    return node.run(console);
+  }
+
   @Override
   ExitCode run(Console console) throws IOException, InterruptedException {
     NodeConfig config =
@@ -238,12 +248,12 @@ final class NodeCommand extends DiskSubcommand {
   }
 
   /** Of nodes with one name the last word counts; what it says is checked before it is believed. */
-  private static Path lastDisks(String node) {
+  private static Path lastDisks(String node) throws CommandException {
     Path file = ofNode("nodes", node);
     return file.resolveSibling(file.getFileName() + ".json");
   }
 
-  private static Path ofNode(String kind, String node) {
+  private static Path ofNode(String kind, String node) throws CommandException {
     return StateDirectory.ours()
         .resolve(kind)
         .resolve(URLEncoder.encode(node, StandardCharsets.UTF_8));

@@ -106,9 +106,7 @@ final class ServeDiskCommand extends Subcommand {
       return new DiskServer.Config(
           path,
           called,
-          state.isPresent()
-              ? state.get().toAbsolutePath().normalize()
-              : stateOf(path, StateDirectory.ours().resolve("fences")),
+          state.isPresent() ? state.get().toAbsolutePath().normalize() : stateOf(path),
           anonymousWriters,
           force,
           NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
@@ -120,15 +118,20 @@ final class ServeDiskCommand extends Subcommand {
     }
   }
 
+  /** A file has its state beside it, and needs no directory for that. */
+  static Path stateOf(Path typed) throws CommandException {
+    Path path = real(typed);
+    return path.startsWith("/dev")
+        ? stateOf(typed, StateDirectory.ours().resolve("fences"))
+        : path.resolveSibling(path.getFileName() + ".fences");
+  }
+
   /**
    * Goes by the path of a block device as it was typed, which can be one that means the same disk
    * after a boot.
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);
-    if (!path.startsWith("/dev")) {
-      return path.resolveSibling(path.getFileName() + ".fences");
-    }
     Path state = fences.resolve(oneName(typed.toAbsolutePath().normalize()));
     keepFormer(fences.resolve(oneName(path)), state);
     return state;

@@ -65,6 +65,17 @@ class NodeFileTest {
     assertThat(contradiction.code()).isEqualTo(2);
   }
 
+  @ParameterizedTest
+  @CsvSource({"'{name: n1}', 0", "'{name: n1, nbds: x}', 2", "'{name: n1, node-number: 3}', 2"})
+  void configChecksAFileAsANodeDoes(String text, int code) throws IOException {
+    Path file = write(text);
+
+    Cli.Run run = Cli.run("config", "--check", file, "--json");
+
+    assertThat(run.code()).as(run.err()).isEqualTo(code);
+    assertThat(run).isEqualTo(Cli.run("node", "--config", file, "--check", "--json"));
+  }
+
   @Test
   void aCheckNamesSecretsThatAreNotThere() throws IOException {
     Path file =

@@ -259,7 +259,9 @@ final class PrintedCommand {
   private static Optional<String> refusal(List<String> typed) {
     CommandLine command = named(typed);
     var words = new ArrayList<>(typed);
-    if (command != null && command.getCommand() instanceof NodeSubcommand) {
+    if (words.contains("--check")) {
+      return Optional.empty(); // it reads a file
+    } else if (command != null && command.getCommand() instanceof NodeSubcommand) {
       int socket = words.indexOf("--socket");
       if (socket >= 0) {
         words.subList(socket, socket + 2).clear();

@@ -29,7 +29,6 @@ class ServeDiskCommandTest {
   @Test
   void theStateOfAFileLiesBesideIt() throws IOException {
     Path disk = Files.createFile(directory.resolve("disk")).toRealPath();
-    assertThat(ServeDiskCommand.stateOf(disk, directory))
-        .isEqualTo(disk.resolveSibling("disk.fences"));
+    assertThat(ServeDiskCommand.stateOf(disk)).isEqualTo(disk.resolveSibling("disk.fences"));
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
 import java.io.Closeable;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.ServerSocketChannel;
@@ -53,6 +54,8 @@ public final class ControlSocket implements Closeable {
    *
    * @param environment of the process
    * @param root whether the process may do anything
+   * @throws UncheckedIOException with a {@link CommandException}, if it would be in the home of a
+   *     user that has none
    */
   public static Path defaultPath(Map<String, String> environment, boolean root, Path home) {
     String named = environment.get("MIRRORCTL_SOCKET");
@@ -63,7 +66,16 @@ public final class ControlSocket implements Closeable {
     if (!isNullOrEmpty(runtime)) {
       return Path.of(runtime, "mirrorctl", "node.sock");
     }
-    return root ? OF_SERVICE : home.resolve(".mirrorctl").resolve("node.sock");
+    if (root) {
+      return OF_SERVICE;
+    }
+    if (!home.isAbsolute()) { // Java says "?" if it knows none
+      throw new UncheckedIOException(
+          new CommandException(
+              ExitCode.USAGE,
+              "there is no default control socket: this user has no home; name one with --socket or MIRRORCTL_SOCKET, or set HOME"));
+    }
+    return home.resolve(".mirrorctl").resolve("node.sock");
   }
 
   /** The socket of this process, a node that is told none. */

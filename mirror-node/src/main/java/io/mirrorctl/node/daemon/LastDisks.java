@@ -186,7 +186,7 @@ final class LastDisks {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "what disks the arrays have cannot be kept in {0}: {1}",
+          "what disks the arrays have cannot be kept in {0}: {1}; make its directory writable, or name another with XDG_STATE_HOME",
           to,
           e.getMessage());
       return false;

@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
@@ -286,6 +288,20 @@ class ControlSocketTest {
         .isEqualTo(Path.of("/run/mirrorctl/node.sock"));
     assertThat(ControlSocket.defaultPath(Map.of(), false, home))
         .isEqualTo(Path.of("/home/u/.mirrorctl/node.sock"));
+  }
+
+  @Test
+  void aUserWithoutAHomeIsAskedForASocket() {
+    Path unknown = Path.of("?");
+    assertThatThrownBy(() -> ControlSocket.defaultPath(Map.of(), false, unknown))
+        .extracting(Failure::of)
+        .satisfies(failure -> {
+          assertThat(failure.code()).isEqualTo(ExitCode.USAGE);
+          assertThat(failure.text()).contains("no home", "--socket");
+        });
+    assertThat(ControlSocket.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, unknown))
+        .isEqualTo(Path.of("/s"));
+    assertThat(ControlSocket.defaultPath(Map.of(), true, unknown)).isAbsolute();
   }
 
   @Test
