@@ -6,6 +6,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.concurrent.Callable;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.Parameters;
@@ -28,6 +29,7 @@ import picocli.CommandLine.Spec;
     })
 final class HaCommand implements Callable<Integer> {
   @Spec private CommandSpec spec;
+  @Mixin GroupSocket socket;
 
   @Override
   public Integer call() {

@@ -116,6 +116,7 @@ public final class Mirrorctl implements Callable<Integer> {
       if (root.debug) {
         System.setProperty("mirrorctl.log", "debug"); // before the first logger is made
       }
+      GroupSocket.handDown(parsed);
       return new CommandLine.RunLast().execute(parsed);
     });
     return commandLine;

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command;
 
 import java.util.concurrent.Callable;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.Spec;
@@ -24,6 +25,7 @@ import picocli.CommandLine.Spec;
     })
 final class TargetCommand implements Callable<Integer> {
   @Spec private CommandSpec spec;
+  @Mixin GroupSocket socket;
 
   @Override
   public Integer call() {

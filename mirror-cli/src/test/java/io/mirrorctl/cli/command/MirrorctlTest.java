@@ -85,10 +85,23 @@ class MirrorctlTest {
   void aMistypedWordBehindACommandIsGuessedToo() {
     assertThat(Cli.run("ha", "stauts", "--socket", "s").err())
         .isEqualTo("mirrorctl: no command stauts; did you mean status?\n");
-    assertThat(Cli.run("target", "--socket", "s", "list").err())
+    assertThat(Cli.run("target", "--mode", "proxy", "list").err())
         .isEqualTo(
-            "mirrorctl: no option --socket, or not before the command; see mirrorctl target"
+            "mirrorctl: no option --mode, or not before the command; see mirrorctl target"
                 + " --help\n");
+  }
+
+  @ParameterizedTest
+  @CsvSource({"target, list", "ha, status"})
+  void theSocketMayStandBeforeTheLastWord(String group, String command, @TempDir Path directory) {
+    Path socket = directory.resolve("s");
+
+    Cli.Run before = Cli.run(group, "--socket", socket, command);
+
+    assertThat(before.err()).contains("no node answers at " + socket);
+    assertThat(before).isEqualTo(Cli.run(group, command, "--socket", socket));
+    assertThat(Cli.run(group, "--socket", socket, command, "--socket", socket).err())
+        .contains("--socket is given twice");
   }
 
   @ParameterizedTest
