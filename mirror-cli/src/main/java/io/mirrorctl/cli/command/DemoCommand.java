@@ -122,7 +122,7 @@ final class DemoCommand extends Subcommand {
     @Override
     public <T> T showing(NodeClient node, NodeRequest<T> request)
         throws IOException, InterruptedException {
-      return Waiting.ask(console, node, request);
+      return Waiting.ask(console.progress(Env.system()).atOnce(), node, request);
     }
   }
 }

@@ -27,7 +27,13 @@ final class Waiting {
   /** Asks, and shows how it comes along. */
   static <T> T ask(Console console, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    try (Progress progress = console.progress(Env.system())) {
+    return ask(console.progress(Env.system()), node, request);
+  }
+
+  /** The same with this progress, which it closes. */
+  static <T> T ask(Progress progress, NodeClient node, NodeRequest<T> request)
+      throws IOException, InterruptedException {
+    try (progress) {
       return node.ask(
           request,
           SyncState.class,

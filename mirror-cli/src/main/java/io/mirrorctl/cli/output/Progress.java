@@ -7,7 +7,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Tells people how far long work is: a bar that is drawn anew on one line of a terminal, elsewhere
- * one line for every tenth.
+ * one line for every tenth. Work that takes less than 2 s shows nothing.
  *
  * <p>Threading: one thread at a time.
  */
@@ -17,11 +17,13 @@ public final class Progress implements AutoCloseable {
 
   private static final int BAR = 20;
   private static final long REDRAW_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long QUIET_NANOS = TimeUnit.SECONDS.toNanos(2);
   private static final String CLEAR_TO_END = "\033[K";
 
   private final PrintWriter to;
   private final boolean terminal;
   private final Ticker ticker;
+  private long quietUntil;
   private String lastTask = "";
   private int lastTenth;
   private String shown = "";
@@ -35,6 +37,13 @@ public final class Progress implements AutoCloseable {
     this.to = to;
     this.terminal = terminal;
     this.ticker = ticker;
+    this.quietUntil = ticker.read() + QUIET_NANOS;
+  }
+
+  /** Shows short work too; returns this. */
+  public Progress atOnce() {
+    quietUntil = ticker.read();
+    return this;
   }
 
   /**
@@ -45,6 +54,9 @@ public final class Progress implements AutoCloseable {
    * @param more speed, time left and the like
    */
   public void at(String task, double percent, String more) {
+    if (ticker.read() - quietUntil < 0) {
+      return;
+    }
     if (terminal) {
       latest = bar(percent) + PlainText.of("%s, %s".formatted(task, more));
       if (shown.isEmpty() || ticker.read() - shownAt >= REDRAW_NANOS) {

@@ -8,6 +8,8 @@ import java.io.StringWriter;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class ProgressTest {
   private final StringWriter text = new StringWriter();
@@ -22,7 +24,7 @@ class ProgressTest {
       };
 
   private Progress progress(boolean terminal) {
-    return new Progress(new PrintWriter(text), terminal, ticker);
+    return new Progress(new PrintWriter(text), terminal, ticker).atOnce();
   }
 
   private ByteProgress bytes(long total, boolean terminal) {
@@ -42,6 +44,23 @@ class ProgressTest {
         .hasSize(10)
         .startsWith("copy of 1000 MiB: 10 %, 10 MiB/s, 1:30 min left")
         .endsWith("copy of 1000 MiB: 100 %, 10 MiB/s, 0 s left");
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void onlyWorkOfTwoSecondsIsShown(boolean terminal) {
+    try (var progress = new Progress(new PrintWriter(text), terminal, ticker)) {
+      millis = 1999;
+      progress.at("compare", 100, "short");
+    }
+    assertThat(text.toString()).isEmpty();
+
+    try (var progress = new Progress(new PrintWriter(text), terminal, ticker)) {
+      progress.at("compare", 50, "early");
+      millis += 2000;
+      progress.at("compare", 50, "long");
+    }
+    assertThat(text.toString()).contains("50 %", "long").doesNotContain("early");
   }
 
   @Test
