@@ -14,7 +14,8 @@ import picocli.CommandLine.Parameters;
     description = {
       "Put another node out of the cluster.",
       "Its clients get errors, and its work is taken over when its lease is over. It comes"
-          + " back by itself if it can, so stop it first if it is to stay out."
+          + " back by itself if it can, so stop it first if it is to stay out. Until then it counts as"
+          + " left, not as lost."
     })
 final class EjectCommand extends NodeSubcommand {
   @Parameters(paramLabel = "NODE", description = "Its name or number.")

@@ -6,6 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.net.http.HttpResponse;
 import java.nio.file.Path;
@@ -178,5 +179,20 @@ class InsightCommandsTest {
     assertThat(one.done("eject", name).out()).contains("is not expected back any more");
     await().until(() -> !metrics(one).contains(up));
     assertThat(one.done("nodes").out()).containsPattern(name + " +left +20");
+  }
+
+  @Test
+  void oneEjectionRemovesANodeThatDoesNotCountAsDeadYet() throws Exception {
+    long killed = System.currentTimeMillis();
+    two.node().kill();
+
+    one.done("eject", "n2");
+
+    await()
+        .untilAsserted(() ->
+            assertThat(one.node().ask(new NodeRequest.AwayNodes()))
+                .singleElement()
+                .matches(node -> node.sinceMillis() >= killed, "its death is recorded")
+                .matches(node -> !node.lost(), "it is not expected back"));
   }
 }

@@ -1,7 +1,9 @@
 package io.mirrorctl.node.cluster;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
@@ -28,16 +30,36 @@ record Farewell(Store store, int own, InstantSource clock) {
   private static final String WHAT = "when nodes were there";
 
   /** Another has died: one of those that are left keeps it. Earlier releases keep nothing. */
-  void died(int number) {
+  void died(Incarnation dead) {
+    int number = dead.node();
     try {
       Roll roll = Answers.await(Roll.read(store), LIMIT, WHAT);
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         keep(seen -> seen.withLost(number, clock.millis()));
+        // this writes and then reads, and so does ejected: one of the two sees the other
+        if (Answers.await(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
+          var _ = giveUp(number);
+        }
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "when node {0} went is not kept: {1}", number, e.getMessage());
     }
+  }
+
+  /** An operator has put it out: nobody waits for its return, before or after it is dead. */
+  void ejected(Incarnation victim) {
+    try {
+      var mark = new Op.Create(ejection(victim), Bytes.EMPTY, Op.Life.EPHEMERAL);
+      CommitResult _ = Answers.await(store.commit(List.of(mark)), LIMIT, WHAT); // or it is there
+      var _ = giveUp(victim.node());
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "that {0} was ejected is not kept: {1}", victim, e.getMessage());
+    }
+  }
+
+  private static String ejection(Incarnation victim) {
+    return "/ejected-%d-%d".formatted(victim.node(), victim.number());
   }
 
   /** This node is about to leave. */

@@ -13,7 +13,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
-import java.util.function.IntConsumer;
 import java.util.function.IntFunction;
 
 /** What one incarnation of the node hears, told on in the order in which it came. */
@@ -25,7 +24,7 @@ final class Life implements ClusterNode.Listener {
   private final String self;
   private final IntFunction<String> names;
   private final IntFunction<String> newcomers;
-  private final IntConsumer deaths;
+  private final Consumer<Incarnation> deaths;
   private final Consumer<ClusterEvent> events;
   private final Executor sequence;
   private final CompletableFuture<String> halted = new CompletableFuture<>();
@@ -46,14 +45,14 @@ final class Life implements ClusterNode.Listener {
   /**
    * @param names gives a node's name for its number; may block
    * @param newcomers the same for a node that has just come
-   * @param deaths hears the number of a node that has died; may block
+   * @param deaths hears of a node that has died; may block
    * @param sequence on which events are told
    */
   Life(
       String self,
       IntFunction<String> names,
       IntFunction<String> newcomers,
-      IntConsumer deaths,
+      Consumer<Incarnation> deaths,
       Consumer<ClusterEvent> events,
       Executor sequence,
       Env env) {
@@ -110,7 +109,7 @@ final class Life implements ClusterNode.Listener {
     sequence.execute(() -> {
       events.accept(ClusterEvent.nodeDown(names.apply(node.node()), clean));
       if (!clean) {
-        deaths.accept(node.node());
+        deaths.accept(node);
       }
     });
   }

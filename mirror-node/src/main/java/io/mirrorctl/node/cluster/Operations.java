@@ -27,7 +27,7 @@ public final class Operations {
   }
 
   /**
-   * Puts a node out. Of one that has died before, nobody waits for the return any more.
+   * Puts a node out, unless it has died before. Nobody waits for its return any more.
    *
    * @param named by its name or number
    * @param fenced whether the operator says that it can write no more
@@ -35,17 +35,22 @@ public final class Operations {
    */
   public String eject(String named, boolean fenced) throws IOException {
     int number = number(named);
-    if (!isThere(number) && farewell.giveUp(number)) {
+    Optional<Incarnation> victim = present(number);
+    if (victim.isEmpty() && farewell.giveUp(number)) {
       return "node %s died, and is not expected back any more; it can still join again"
           .formatted(names.of(number));
     }
     Membership.Vouch vouch = fenced ? Membership.Vouch.FENCED : Membership.Vouch.NO;
-    return done(Answers.await(membership.eject(number, vouch, REASON), "ejecting " + named));
+    String said = done(Answers.await(membership.eject(number, vouch, REASON), "ejecting " + named));
+    victim.ifPresent(farewell::ejected);
+    return said;
   }
 
-  private boolean isThere(int number) throws IOException {
+  private Optional<Incarnation> present(int number) throws IOException {
     return Answers.await(membership.diagnostics(), "the members").peers().stream()
-        .anyMatch(peer -> peer.node().node() == number);
+        .map(peer -> peer.node())
+        .filter(node -> node.node() == number)
+        .findFirst();
   }
 
   private int number(String named) throws IOException {

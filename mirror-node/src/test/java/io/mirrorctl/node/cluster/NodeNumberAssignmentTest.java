@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.LockManager;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
@@ -189,9 +190,28 @@ class NodeNumberAssignmentTest {
     try (LockManager _ = LockManager.join(cluster(), 1);
         LockManager _ = LockManager.join(cluster(), 2)) {
       makeEarlierRelease(1);
-      new Farewell(store, 2, () -> Instant.ofEpochMilli(now.get())).died(3);
+      new Farewell(store, 2, () -> Instant.ofEpochMilli(now.get())).died(new Incarnation(3, 3));
     }
     assertThat(Farewell.seen(store, GiveUp.AFTER).isLost(3)).isTrue();
+  }
+
+  @Test
+  void anEjectedNodeIsNotLostWhetherItsDeathIsKeptBeforeOrAfter() throws Exception {
+    for (String name : List.of("keeper", "before", "after")) {
+      claim(name);
+    }
+    var keeper = new Farewell(store, 1, () -> Instant.ofEpochMilli(now.get()));
+    try (LockManager _ = LockManager.join(cluster(), 1)) {
+      keeper.died(new Incarnation(2, 2));
+      keeper.ejected(new Incarnation(2, 2));
+      keeper.ejected(new Incarnation(3, 3));
+      keeper.died(new Incarnation(3, 3));
+      assertThat(Farewell.seen(store, GiveUp.AFTER).sights().values())
+          .noneMatch(LastSeen.Sight::lost);
+
+      keeper.died(new Incarnation(3, 4)); // it came back, and has died by itself
+      assertThat(Farewell.seen(store, GiveUp.AFTER).isLost(3)).isTrue();
+    }
   }
 
   private ClusterSeat take(ClusterConfig config) throws IOException {
