@@ -210,7 +210,7 @@ final class HttpEndpoint implements Closeable {
   /** Programs that do not ask for HTML get at {@code /} what they have always got. */
   private static Optional<Page> forPeople(HttpRequest request, LiveFeed live) {
     return switch (request.path()) {
-      case "/" -> request.takesHtml() ? Optional.of(LiveFeed.page()) : Optional.empty();
+      case "/" -> request.takesHtml() ? Optional.of(live.page()) : Optional.empty();
       case "/live" -> Optional.of(live.news());
       default -> Optional.empty();
     };

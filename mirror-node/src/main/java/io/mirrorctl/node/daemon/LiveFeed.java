@@ -1,16 +1,20 @@
 package io.mirrorctl.node.daemon;
 
+import static com.google.common.html.HtmlEscapers.htmlEscaper;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.collect.ImmutableMap;
 import com.google.common.hash.Hashing;
 import com.google.common.io.Resources;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.PlainText;
 import io.mirrorctl.node.daemon.HttpConnection.News;
 import io.mirrorctl.node.daemon.HttpConnection.Page;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.Base64;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
@@ -27,7 +31,7 @@ final class LiveFeed {
   /** A little less, so that each event has a new state. */
   private static final long FRESH_MILLIS = 900;
 
-  private final Glance<String> state;
+  private final Glance<Optional<Look>> state;
   private final Env env;
 
   /**
@@ -35,42 +39,68 @@ final class LiveFeed {
    */
   LiveFeed(Supplier<LiveState> look, Env env) {
     this.state =
-        new Glance<>(
-            "", () -> ControlJson.MAPPER.writeValueAsString(look.get()), FRESH_MILLIS, env);
+        new Glance<>(Optional.empty(), () -> Optional.of(Look.at(look.get())), FRESH_MILLIS, env);
     this.env = env;
   }
 
+  private record Look(LiveState state, String json) {
+    static Look at(LiveState state) {
+      return new Look(state, ControlJson.MAPPER.writeValueAsString(state));
+    }
+  }
+
   /**
-   * The page, which may run its own script and nothing else. Its links are relative, so that it
-   * also works below a path of a proxy.
+   * The page with the present state in it, which may run its own script and nothing else. Its links
+   * are relative, so that it also works below a path of a proxy.
    */
-  static Page page() {
-    return Document.PAGE;
+  Page page() {
+    String first = state.get().map(this::header).orElse("<h1>Connecting</h1>");
+    return Page.of(
+        200,
+        "text/html; charset=utf-8",
+        Document.HTML.replace("<!-- first state -->", first),
+        Document.HEADERS);
+  }
+
+  /** What is wrong, for browsers without scripts; and all the rest for the script. */
+  private String header(Look look) {
+    LiveState now = look.state();
+    var html = new StringBuilder();
+    html.append(
+        "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
+            .formatted(
+                env.wallClock().millis(), htmlEscaper().escape(look.json()), text(now.node())));
+    List<String> lines = now.concerns().stream().map(LiveState.Concern::text).toList();
+    String fine = now.arrays().isEmpty() ? "No array is in use" : "All is well";
+    html.append("<h1>%s</h1>".formatted(text(lines.isEmpty() ? fine : lines.getFirst())));
+    lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    return html.toString();
+  }
+
+  /** Names come from users, and must not become markup. */
+  private static String text(String text) {
+    return htmlEscaper().escape(PlainText.of(text));
   }
 
   /** Read when somebody wants to see it. */
   private static final class Document {
-    private static final Page PAGE = read();
+    private static final String HTML = read();
+    private static final String POLICY =
+        "default-src 'none'; script-src '%s'; style-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+            .formatted(hash(HTML, "script"), hash(HTML, "style"));
+    private static final ImmutableMap<String, String> HEADERS =
+        ImmutableMap.of(
+            "Content-Security-Policy", POLICY,
+            "X-Content-Type-Options", "nosniff",
+            "Referrer-Policy", "no-referrer",
+            "Cache-Control", "no-store");
 
-    private static Page read() {
-      String html;
+    private static String read() {
       try {
-        html = Resources.toString(Resources.getResource(LiveFeed.class, "live.html"), UTF_8);
+        return Resources.toString(Resources.getResource(LiveFeed.class, "live.html"), UTF_8);
       } catch (IOException e) {
         throw new UncheckedIOException(e);
       }
-      String policy =
-          "default-src 'none'; script-src '%s'; style-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
-              .formatted(hash(html, "script"), hash(html, "style"));
-      return Page.of(
-          200,
-          "text/html; charset=utf-8",
-          html,
-          Map.of(
-              "Content-Security-Policy", policy,
-              "X-Content-Type-Options", "nosniff",
-              "Referrer-Policy", "no-referrer",
-              "Cache-Control", "no-cache"));
     }
 
     /** Of what is between the only two tags of this name. */
@@ -104,7 +134,7 @@ final class LiveFeed {
       }
       begun = true;
       String clock = "event: now\ndata: %d\n\n".formatted(env.wallClock().millis());
-      String now = state.get();
+      String now = state.get().map(Look::json).orElse("");
       if (now.equals(told)) {
         return clock;
       }

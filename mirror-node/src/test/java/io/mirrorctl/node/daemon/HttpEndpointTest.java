@@ -22,6 +22,7 @@ import java.net.http.HttpResponse.BodyHandlers;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -34,12 +35,13 @@ class HttpEndpointTest {
   private final HttpClient client = HttpClient.newHttpClient();
   private List<String> missing = List.of();
   private volatile String node = "n1";
+  private volatile List<LiveState.Concern> concerns = List.of();
   private final LiveFeed feed = new LiveFeed(this::state, Env.system());
   private HttpEndpoint endpoint;
 
   private LiveState state() {
     return new LiveState(
-        node, Optional.empty(), List.of(), List.of(), List.of(), List.of(), List.of(), List.of());
+        node, Optional.empty(), concerns, List.of(), List.of(), List.of(), List.of(), List.of());
   }
 
   private final class Told implements HttpEndpoint.Source {
@@ -155,6 +157,24 @@ class HttpEndpointTest {
     HttpResponse<String> text = browse("text/plain");
     assertThat(text.statusCode()).isEqualTo(404);
     assertThat(text.body()).isEqualTo("there are /metrics, /health and /ready\n");
+  }
+
+  @Test
+  void thePageComesWithAStateInWhichNamesStayText() {
+    node = "\"><b>$1";
+    concerns =
+        List.of(
+            LiveState.Concern.of(LiveState.Level.CRITICAL, "</h1><b> has failed"),
+            LiveState.Concern.of(LiveState.Level.WARNING, "Node a&b is gone"));
+
+    Awaitility.await()
+        .untilAsserted(() ->
+            assertThat(browse("text/html").body())
+                .contains(
+                    "data-state=\"{&quot;node&quot;:&quot;\\&quot;&gt;&lt;b&gt;$1&quot;,",
+                    ">Node &quot;&gt;&lt;b&gt;$1</p>",
+                    "<h1>&lt;/h1&gt;&lt;b&gt; has failed</h1><p>Node a&amp;b is gone</p>")
+                .doesNotContain("<b>", "<h1>Connecting"));
   }
 
   private BufferedReader look(Socket viewer) throws IOException {
