@@ -8,6 +8,8 @@ import ch.qos.logback.classic.spi.LoggingEvent;
 import ch.qos.logback.core.ConsoleAppender;
 import java.io.IOException;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.slf4j.LoggerFactory;
 
 class LogSetupTest {
@@ -32,6 +34,21 @@ class LogSetupTest {
 
     assertThat(logger.isLoggable(System.Logger.Level.WARNING)).isTrue();
     assertThat(logger.isLoggable(System.Logger.Level.INFO)).isFalse();
+  }
+
+  /** In an outage these would log at each attempt to connect, most with a stack trace. */
+  @ParameterizedTest
+  @CsvSource({
+    "org.apache.curator.ConnectionState, WARNING",
+    "org.apache.zookeeper.ClientCnxn, WARNING",
+    "org.apache.zookeeper.ClientCnxnSocketNetty, ERROR",
+    "org.apache.zookeeper.client.StaticHostProvider, ERROR"
+  })
+  void librariesAreQuietWhileZooKeeperIsAway(String logger, System.Logger.Level level) {
+    assertThat(getClass().getClassLoader().getResource(logger.replace('.', '/') + ".class"))
+        .as("the class of this logger")
+        .isNotNull();
+    assertThat(System.getLogger(logger).isLoggable(level)).isFalse();
   }
 
   /** A disk may be called anything, and its name comes into messages and what was thrown. */

@@ -95,6 +95,7 @@ final class Incarnations {
   Optional<Joined> next(boolean lost, CompletableFuture<?> end) {
     long pause = FIRST_PAUSE_MILLIS;
     mayReturn = !lost;
+    String logged = "";
     while (!rests(pause, end)) {
       pause = Math.min(2 * pause, LONGEST_PAUSE_MILLIS);
       try {
@@ -104,8 +105,10 @@ final class Incarnations {
         }
         return Optional.of(begin(end::isDone));
       } catch (IOException e) {
-        if (!end.isDone()) {
-          LOG.log(Level.WARNING, notIn(e.getMessage()));
+        String why = notIn(e.getMessage());
+        if (!end.isDone() && !why.equals(logged)) {
+          LOG.log(Level.WARNING, why);
+          logged = why;
         }
       }
     }

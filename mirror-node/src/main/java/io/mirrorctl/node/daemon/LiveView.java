@@ -77,7 +77,10 @@ final class LiveView {
     long now = env.wallClock().millis();
     List<NodeArray> all = List.copyOf(arrays.all());
     maps.keySet().retainAll(all);
-    List<Shown> shown = all.stream().map(this::shown).toList();
+    List<Shown> shown =
+        all.stream()
+            .map(array -> shown(array, maps.computeIfAbsent(array, this::maps).get()))
+            .toList();
     List<Absent> absent = absent();
     Cluster there = cluster.get();
     List<Peer> nodes = nodes(there, now);
@@ -95,7 +98,15 @@ final class LiveView {
             .toList());
   }
 
-  private Shown shown(NodeArray array) {
+  /** Only what is wrong; reads no disk. */
+  List<LiveState.Concern> concerns() {
+    long now = env.wallClock().millis();
+    List<Shown> shown = arrays.all().stream().map(array -> shown(array, List.of())).toList();
+    Cluster there = cluster.get();
+    return Concerns.of(slots.self(), now, there.look(), shown, absent(), nodes(there, now));
+  }
+
+  private Shown shown(NodeArray array, List<DirtyMap> dirty) {
     ArrayDetail detail = ArrayDetail.of(array, slots, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
@@ -108,7 +119,7 @@ final class LiveView {
         detail.members().stream()
             .map(disk -> arrays.disk(disk.path()).map(requests::of).orElse(List.of()))
             .toList(),
-        maps.computeIfAbsent(array, this::maps).get(),
+        dirty,
         windows,
         array
             .clients()

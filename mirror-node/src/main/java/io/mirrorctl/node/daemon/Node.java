@@ -74,6 +74,7 @@ public final class Node implements Closeable {
   private final Optional<ControlServer> control;
   private final NodeMetrics metrics;
   private final LiveFeed live;
+  private final Reminder reminder;
   private final List<NbdServer> nbd = new CopyOnWriteArrayList<>();
   private @Nullable HttpEndpoint http;
   private volatile boolean serves;
@@ -131,6 +132,10 @@ public final class Node implements Closeable {
     this.insight = new Insight(slots, arrays, scans, announcements, env);
     this.metrics = new NodeMetrics(arrays, scans, slots, targets, env);
     this.live = new LiveFeed(new LiveView(slots, arrays, scans, events, insight, env)::now, env);
+    // a new view each time: an old one may answer with what it saw ten minutes ago
+    this.reminder =
+        new Reminder(
+            () -> new LiveView(slots, arrays, scans, events, insight, env).concerns(), env);
     this.service =
         new NodeService(
             slots,
@@ -367,6 +372,7 @@ public final class Node implements Closeable {
       portals.get().open(Portals.Side.SINGLE, targets.orElseThrow()::servedAt);
     }
     insight.start();
+    reminder.start();
     control.ifPresent(ControlServer::start);
     serves = true;
   }
@@ -572,6 +578,7 @@ public final class Node implements Closeable {
     closed = true;
     serves = false;
     insight.close();
+    reminder.close();
     seat.ifPresent(ClusterSeat::prepareToLeave);
     end();
     LOG.log(Level.INFO, "node {0} has stopped", name());
@@ -589,6 +596,7 @@ public final class Node implements Closeable {
     closed = true;
     serves = false;
     insight.close();
+    reminder.close();
     seat.ifPresent(ClusterSeat::kill);
     arrays.halted("the node was killed");
     try {
