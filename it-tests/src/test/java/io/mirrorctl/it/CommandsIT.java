@@ -11,10 +11,28 @@ import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Commands as users run them, from the launcher to the exit code. */
 class CommandsIT {
   @TempDir Path directory;
+
+  /** Services and containers often have none. */
+  @ParameterizedTest
+  @ValueSource(strings = {"", "C"})
+  void withoutALocaleADiskMayHaveAnUmlaut(String locale) throws IOException {
+    Path first = disk("Süd-1");
+
+    Tool.Output created =
+        Launched.of("create", "vol0", first, disk("Süd-2"))
+            .environment("LC_ALL", locale)
+            .environment("LC_CTYPE", "")
+            .environment("LANG", "")
+            .run();
+
+    assertThat(created.out()).contains(first.toString());
+  }
 
   @Test
   void anArrayIsCreatedExaminedComparedAndGivenUp() throws IOException {

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.node.daemon.OwnJava;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -291,6 +292,19 @@ class LauncherIT {
           .doesNotContain("SerialGC", "InitialHeapSize");
     }
     assertThat(mirrorctl("simulate").run().out()).doesNotContain("MaxNewSize");
+  }
+
+  /** The service's process has the same limits as the one that attach starts in the background. */
+  @Test
+  void anAttachmentKeepsLittleMemoryUnlessTheUserWantsItOtherwise() throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+
+    Tool attach = mirrorctl("attach", "vol", "--foreground", "--wait");
+
+    assertThat(attach.environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g").run().out())
+        .contains(String.join(" ", OwnJava.LITTLE) + " -Xmx1g")
+        .doesNotContain("TieredStopAtLevel");
   }
 
   /** Java refuses to start with two. */

@@ -218,13 +218,29 @@ public record AttachedArray(
     }
   }
 
-  /** Why no node can be reached, also after the time that it takes to go on by the next. */
-  private Optional<String> lastingTrouble(Env env) throws IOException, InterruptedException {
+  /** Why the requests of an array wait now; empty if they do not. */
+  interface Trouble {
+    Optional<String> now() throws IOException;
+  }
+
+  /**
+   * Returns when requests get answers.
+   *
+   * @throws CommandException if they still wait after the time that a failover takes
+   */
+  static void awaitNode(String name, Trouble trouble, Env env)
+      throws IOException, InterruptedException {
     long until = env.millis() + MOVING.toMillis();
     while (true) {
-      Optional<String> now = find(name).map(AttachedArray::trouble).filter(why -> !why.isEmpty());
-      if (now.isEmpty() || env.millis() > until) {
-        return now;
+      Optional<String> why = trouble.now();
+      if (why.isEmpty()) {
+        return;
+      }
+      if (env.millis() > until) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s: its requests wait for a node (%s), and what was not written would be lost; start a node, or the array on one (mirrorctl assemble %s DISK...), or detach it with --force"
+                .formatted(name, why.get(), name));
       }
       env.sleep(LOOK_AGAIN);
     }
@@ -264,12 +280,9 @@ public record AttachedArray(
       throws IOException, InterruptedException {
     Optional<ProcessHandle> server = server();
     if (!force) {
-      Optional<String> why = server.isPresent() ? lastingTrouble(env) : Optional.empty();
-      if (why.isPresent()) {
-        throw new CommandException(
-            ExitCode.PROTECTED,
-            "%s: its requests wait for a node (%s), and what was not written would be lost; start a node, or the array on one (mirrorctl assemble %s DISK...), or detach it with --force"
-                .formatted(name, why.get(), name));
+      if (server.isPresent()) {
+        awaitNode(
+            name, () -> find(name).map(AttachedArray::trouble).filter(why -> !why.isEmpty()), env);
       }
       unmount(env);
       server.ifPresent(ProcessHandle::destroy);
