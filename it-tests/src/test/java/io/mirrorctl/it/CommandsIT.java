@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.io.MoreFiles;
+import io.mirrorctl.core.Manual;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
@@ -188,7 +189,9 @@ class CommandsIT {
 
       String examined = Launched.of("examine", one.path()).run().out();
       String uuid = examined.replaceFirst("(?s).*Array UUID : (\\S+).*", "$1");
-      assertThat(plain.err()).contains("mdadm.conf").endsWith("ARRAY <ignore> UUID=" + uuid + "\n");
+      assertThat(plain.err())
+          .contains("mdadm.conf")
+          .endsWith(Manual.block("install.md", "ARRAY <ignore>").replaceFirst("=.*", "=" + uuid));
 
       var shared =
           Launched.of("create", "vol1", other.path(), disk("c"), "--cluster=lab").runToAnyEnd();

@@ -14,7 +14,6 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.assertj.core.api.SoftAssertions;
 import org.junit.jupiter.api.Tag;
-import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -32,11 +31,6 @@ class OperatingIT {
 
   /** Takes the place of 127.0.0.1, whose ports other tests may use. */
   private static final String HERE = "127.7.1.1";
-
-  /** In the README: the commands before the first look at the array, and that look. */
-  private static final Pattern RUN =
-      Pattern.compile(
-          "\n## Run\n.*?```\n(.*?)(?:```.*?)?(mirrorctl status[^`\n]*)", Pattern.DOTALL);
 
   /** What differs in every run. It may differ from the document, and nothing else may. */
   private static final Pattern VARIES =
@@ -79,15 +73,6 @@ class OperatingIT {
       printLogs();
     }
     all.assertAll();
-  }
-
-  @Test
-  void theReadmeStartsTwoNodes() throws IOException {
-    Matcher run = RUN.matcher(Files.readString(Path.of("../README.md")));
-    assertThat(run.find()).as("the README has commands up to mirrorctl status").isTrue();
-    String start = run.group(1).replace("--http :", "--http 127.0.0.1:");
-    String look = "until %s | grep n2; do sleep 0.5; done".formatted(run.group(2));
-    assertThat(type(start + look)).contains("[2/2] [UU]  slots ");
   }
 
   private static List<Step> steps(List<String> lines) {

@@ -170,6 +170,7 @@ final class NodeCommand extends DiskSubcommand {
             ? config(this.config.get(), console)
             : config(ScanConfig.NONE, List.of());
     if (check) {
+      Node.checkTargets(config);
       for (WantedTarget target : config.targets().wanted()) {
         target.wrongSecrets().forEach(text -> console.note("%s", text));
       }

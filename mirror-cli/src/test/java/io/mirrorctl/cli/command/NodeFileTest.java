@@ -66,7 +66,12 @@ class NodeFileTest {
   }
 
   @ParameterizedTest
-  @CsvSource({"'{name: n1}', 0", "'{name: n1, nbds: x}', 2", "'{name: n1, node-number: 3}', 2"})
+  @CsvSource({
+    "'{name: n1}', 0",
+    "'{name: n1, nbds: x}', 2",
+    "'{name: n1, node-number: 3}', 2",
+    "'{name: n1, cluster: c, zookeeper: zk, targets: [{name: iqn.2026-01.com.example:t}]}', 2"
+  })
   void configChecksAFileAsANodeDoes(String text, int code) throws IOException {
     Path file = write(text);
 

@@ -4,14 +4,19 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assumptions.assumeThat;
 
+import com.google.common.base.Splitter;
 import com.google.common.collect.ArrayListMultimap;
 import com.google.common.collect.ListMultimap;
+import com.google.common.io.MoreFiles;
+import io.mirrorctl.core.Manual;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.MatchResult;
+import java.util.regex.Pattern;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -21,6 +26,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 class UnitsTest {
   private static final Path UNITS = Path.of("..", "packaging", "systemd");
   private static final Path PROGRAM = Path.of("/usr/bin/systemd-analyze");
+  private static final Path FSTAB_READER =
+      Path.of("/lib/systemd/system-generators/systemd-fstab-generator");
 
   @TempDir Path directory;
 
@@ -117,6 +124,85 @@ class UnitsTest {
         .contains("ExecStart", "RuntimeDirectory")
         .noneMatch(key -> key.startsWith("Protect") || key.startsWith("Private"))
         .doesNotContain("ReadOnlyPaths", "TemporaryFileSystem", "MountFlags");
+  }
+
+  /** An array of this host's node needs no file. */
+  @Test
+  void anAttachmentTakesOptionsFromAFileThatMayBeMissing() throws IOException {
+    ListMultimap<String, String> unit = settings("mirrorctl-attach@.service");
+    assertThat(unit.get("EnvironmentFile")).containsExactly("-/etc/mirrorctl/attach-%i.env");
+
+    List<String> line =
+        Splitter.on('=').limit(2).splitToList(Manual.block("mounting.md", "OPTIONS=").strip());
+    String command = unit.get("ExecStart").getFirst().replace("$" + line.get(0), line.get(1));
+    String[] words = command.replace("/usr/bin/mirrorctl ", "").replace("%i", "vol").split(" ", -1);
+
+    assertThat(
+            Mirrorctl.commandLine()
+                .parseArgs(words)
+                .subcommand()
+                .matchedOption("--nbd")
+                .stringValues())
+        .hasSize(2);
+  }
+
+  /** Programs wait at an automount; without one they would write to the disk below it. */
+  @Test
+  void aMountThatIsNotThereSwallowsNoFiles() throws IOException, InterruptedException {
+    String line = Manual.block("mounting.md", "x-systemd.requires");
+    assertThat(Files.readString(UNITS.resolve("mirrorctl-attach@.service")))
+        .contains(line.replace("vol", "NAME").replace("/data", "DIR"));
+    assumeThat(Files.isExecutable(FSTAB_READER)).as(FSTAB_READER + " is there").isTrue();
+    Path made = Files.createDirectory(directory.resolve("units"));
+    var reader =
+        new ProcessBuilder(
+            FSTAB_READER.toString(), made.toString(), made.toString(), made.toString());
+    reader
+        .environment()
+        .put("SYSTEMD_FSTAB", Files.writeString(directory.resolve("fstab"), line).toString());
+    reader.environment().put("SYSTEMD_PROC_CMDLINE", "");
+
+    assertThat(reader.inheritIO().start().waitFor()).isZero();
+
+    assertThat(made.resolve("remote-fs.target.requires/data.automount")).isSymbolicLink();
+    assertThat(Files.readAllLines(made.resolve("data.mount")))
+        .contains("Requires=mirrorctl-attach@vol.service", "After=mirrorctl-attach@vol.service");
+    MoreFiles.deleteRecursively(made); // JUnit warns of links that leave its directory
+  }
+
+  @Test
+  void theManualGivesANodeMoreMemory() throws IOException, InterruptedException {
+    String lines = Manual.block("monitoring.md", "[Service]");
+    String unit = Files.readString(UNITS.resolve("mirrorctl@.service"));
+    Path file = directory.resolve("mirrorctl@n1.service");
+
+    Files.writeString(file, unit.replace("/usr/bin/mirrorctl", "/bin/true") + lines);
+
+    assertThat(said(file)).isEmpty();
+    assertThat(lines)
+        .contains(settings("mirrorctl@.service").get("Environment").getFirst() + "-Xmx");
+  }
+
+  /** In blocks, tables and sentences. */
+  @Test
+  void theManualNamesOnlyUnitsThatWeShip() throws IOException {
+    Pattern command = Pattern.compile("(?:systemctl (\\S+)|journalctl -u) ([^`\n]*)");
+    int count = 0;
+    for (Path page : Manual.pages()) {
+      for (MatchResult typed : command.matcher(Files.readString(page)).results().toList()) {
+        for (String word : Splitter.onPattern("[ ']").split(typed.group(2))) {
+          if (word.startsWith("mirrorctl")) {
+            String unit = word.replaceFirst("@[^.]*", "@") + (word.contains(".") ? "" : ".service");
+            assertThat(UNITS.resolve(unit)).as("%s: %s", page, typed.group()).exists();
+            if ("enable".equals(typed.group(1))) {
+              assertThat(settings(unit).get("WantedBy")).as(typed.group()).isNotEmpty();
+            }
+            count++;
+          }
+        }
+      }
+    }
+    assertThat(count).isGreaterThan(10);
   }
 
   @Test

@@ -295,7 +295,12 @@ public final class Node implements Closeable {
     }
   }
 
-  private static void checkTargets(NodeConfig config) throws IOException {
+  /**
+   * Looks at what a configuration says about iSCSI, as a start does.
+   *
+   * @throws IOException if no node can start with it, saying why
+   */
+  public static void checkTargets(NodeConfig config) throws IOException {
     TargetConfig targets = config.targets();
     boolean isWanted = !targets.portals().isEmpty() || !targets.wanted().isEmpty();
     if (targets.interlink().isPresent()

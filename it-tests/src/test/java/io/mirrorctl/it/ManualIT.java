@@ -1,0 +1,256 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.block.HostNeeds;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.CleanupMode;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Types the manual's blocks of commands that show no output; {@link OperatingIT} has the others.
+ * Each command must succeed. Directories of the host become directories of the test, disks become
+ * files, and hosts become loopback addresses.
+ */
+@Tag("proof")
+class ManualIT {
+  private static final long PROCESS = ProcessHandle.current().pid();
+
+  /** Addresses whose ports no other test uses. */
+  private static final String NET =
+      "127.%d.%d.".formatted(100 + PROCESS / 256 % 100, PROCESS % 256);
+
+  /** {@code ready LOG} waits for the last server that was started. */
+  private static final String PRELUDE =
+      """
+      exec 2>&1
+      set -e
+      PATH=$PWD/bin:$PATH
+      ready() { until grep -qs ^ready "$1"; do kill -0 $!; sleep 0.2; done; }
+      end() {
+        status=$?
+        set +e
+        [ $status = 0 ] || tail -n 20 ./*.log
+        [ ! -e run/mirrorctl/attach/vol/state ] || mirrorctl detach vol --force
+        for job in $(jobs -p | tac); do kill $job; wait $job; done 2> /dev/null
+        exit $status
+      }
+      trap end EXIT
+      trap 'echo "failed: $BASH_COMMAND"' ERR
+      """;
+
+  @TempDir(cleanup = CleanupMode.ON_SUCCESS)
+  Path directory;
+
+  /** What a shell prints for these parts of a script. */
+  private String type(String... parts) throws IOException {
+    for (String place : List.of("bin", "etc/mirrorctl", "dev/disk/by-id")) {
+      Files.createDirectories(directory.resolve(place));
+    }
+    program("mirrorctl", "exec '%s' \"$@\"".formatted(Launched.command().getFirst()));
+    program("systemctl", "echo systemctl \"$@\""); // UnitsTest looks at the units
+    Launched.of("--version").run(); // which may build it
+    String script =
+        String.join("\n", parts)
+            .replaceAll(
+                "(?<![\\w/])(?=/(etc/mirrorctl|run/mirrorctl|dev/disk|dev/sdx|data)\\b)",
+                directory.toString())
+            .replace("/usr/share/doc/mirrorctl/", Path.of("../packaging").toAbsolutePath() + "/")
+            .replace("sudo mirror-cli/bin/", "")
+            .replace("--http :", "--http 127.0.0.1:")
+            .replace("127.0.0.1", NET + "1")
+            .replace("10.0.0.0/24", "127.0.0.0/8")
+            .replace("10.0.0.", NET);
+    return Tool.of("bash", Files.writeString(directory.resolve("typed.sh"), PRELUDE + script))
+        .directory(directory)
+        .environment("XDG_STATE_HOME", directory.resolve("state"))
+        .environment("MIRRORCTL_SOCKET", directory.resolve("run/mirrorctl/node.sock"))
+        .environment("RUNTIME_DIRECTORY", directory.resolve("run/mirrorctl"))
+        .run()
+        .out()
+        .replace(directory.toString(), "")
+        .replace(NET, "127.0.0.");
+  }
+
+  private void program(String name, String text) throws IOException {
+    Path file =
+        Files.writeString(directory.resolve("bin").resolve(name), "#!/bin/sh\n" + text + "\n");
+    Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwxr-xr-x"));
+  }
+
+  @Test
+  void theFirstCommandsOfACheckoutRunTheDemo() {
+    Tool.Output demo =
+        Tool.of("bash", "-ec", Manual.block("README.md", "mirrorctl demo"))
+            .directory(Path.of("..").toAbsolutePath().normalize())
+            .run();
+
+    assertThat(demo.out()).contains("All of it held.");
+  }
+
+  @Test
+  void theDeviceOfTheReadmeOutlivesItsNode() throws IOException {
+    HostNeeds.requireRoot();
+    String write =
+        "dd if=/dev/zero of=/run/mirrorctl/attach/vol/device count=1 bs=4k oflag=direct\n";
+
+    String printed =
+        type(
+            Manual.block("README.md", "--embedded-zookeeper"),
+            "until mirrorctl status --socket n2.sock | grep slots; do kill -0 %1 %2; sleep 1; done",
+            "until mirrorctl status --socket n1.sock | grep n2; do kill -0 %1 %2; sleep 1; done",
+            Manual.block("README.md", "attach vol")
+                .replaceFirst("kill -9 .*\n", "mirrorctl attach --list\n$0" + write),
+            "wait %1");
+
+    assertThat(printed)
+        .contains("[2/2] [UU]  slots ", "1+0 records out")
+        .containsPattern("(?m)^vol .*127.0.0.1:10810");
+  }
+
+  @Test
+  void oneDiskBecomesAMountedMirror() throws IOException {
+    HostNeeds.requireRoot();
+    HostNeeds.requirePrograms("jq", "mkfs.ext4", "resize2fs");
+    String test = Manual.block("reference.md", "status --test");
+
+    String printed =
+        type(
+            "truncate -s 64M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
+            "mkfs.ext4 -q /dev/disk/by-id/OLD",
+            "mirrorctl node --name n1 --nbd 10.0.0.1:10809 --nbd 10.0.0.2:10809 > n1.log 2>&1 &",
+            "ready n1.log",
+            Manual.block("operating.md", "create vol missing"),
+            Manual.block("mounting.md", "mkfs.ext4"),
+            "echo the file is kept > /data/file",
+            "set +e",
+            test,
+            "set -e",
+            Manual.block("operating.md", "/dev/disk/by-id/OLD"),
+            "echo mirrored:",
+            test,
+            "mirrorctl detach vol",
+            "truncate -s 128M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
+            "mirrorctl grow vol --size max --wait",
+            Manual.block("mounting.md", "attach vol --nbd"),
+            // not mounted: that needs CAP_SYS_RESOURCE, which containers lack. AttachIT has XFS
+            "e2fsck -fp /run/mirrorctl/attach/vol/device",
+            Manual.block("mounting.md", "resize2fs"),
+            "mount /run/mirrorctl/attach/vol/device /data",
+            "[ $(df -m --output=size /data | tail -n 1) -gt 100 ]",
+            "cat /data/file",
+            "mirrorctl detach vol",
+            Manual.block("reference.md", "mirrorctl config >"),
+            "mirrorctl config --check /etc/mirrorctl/n1.yaml");
+
+    assertThat(printed)
+        .containsSubsequence(
+            "vol is degraded", "OLD holds all data", "the file is kept", "A node can start so.")
+        .doesNotContain("the state is unknown")
+        .doesNotContainPattern("mirrored:\nvol is ");
+    assertThat(directory.resolve("etc/mirrorctl/n1.yaml")).content().contains("/NEW", "/OLD");
+  }
+
+  @Test
+  void theExamplesBecomeServices() throws IOException {
+    String printed =
+        type(
+            Manual.block("install.md", "examples/node.yaml"),
+            Manual.block("operating.md", "systemctl enable"),
+            Manual.block("monitoring.md", "mail-event"),
+            "mirrorctl node --name n1 --nbd 127.0.0.1:10809 --http :9809 > n1.log 2>&1 &",
+            "ready n1.log",
+            "cat n1.log");
+
+    assertThat(printed)
+        .contains("A node can start so.", Manual.block("reference.md", "ready name="));
+    assertThat(directory.resolve("etc/mirrorctl/on-event")).isExecutable();
+  }
+
+  @Test
+  void aNodeUsesADiskServerWithTlsAndOneWithout() throws IOException {
+    HostNeeds.requirePrograms("openssl");
+    String disk = "/dev/disk/by-id/wwn-0x5000c500a1b2c3d4";
+
+    String printed =
+        type(
+            "truncate -s 16M %s other".formatted(disk),
+            "mirrorctl create vol %s other --assume-clean".formatted(disk),
+            "cd /etc/mirrorctl",
+            Manual.block("security.md", "-subj /CN=storage"),
+            Manual.block("security.md", "serve-disk").strip() + " > ../../tls.log 2>&1 &",
+            "cd ../..",
+            "ready tls.log",
+            Manual.block("cluster.md", "serve-disk")
+                    .strip()
+                    .replace(disk, "other")
+                    .replace(".7:", ".8:")
+                + " > plain.log 2>&1 &",
+            "ready plain.log",
+            "cat > n2.yaml << END\n%sEND".formatted(Manual.block("security.md", "disk-tls-ca")),
+            "mirrorctl node --config n2.yaml --name n2 > n2.log 2>&1 &",
+            "ready n2.log",
+            "mirrorctl assemble vol 'nbds://10.0.0.7:10810?tls-hostname=n1' nbd://10.0.0.8:10810");
+
+    assertThat(printed).contains("2 of 2 members in sync");
+  }
+
+  @Test
+  void aGuestGetsTheDiskOfATarget() throws IOException {
+    HostNeeds.requirePrograms("qemu-system-x86_64");
+    String iqn = "iqn.2026-01.com.example:";
+
+    String printed =
+        type(
+            "truncate -s 16M a b",
+            "mirrorctl create vol a b --cluster lab --assume-clean",
+            "mirrorctl node --cluster lab --name n1 --embedded-zookeeper zk --iscsi 10.0.0.9"
+                + " --coherent --assemble vol=a,b > n1.log 2>&1 &",
+            "ready n1.log",
+            Manual.block("iscsi.md", "shared vol"),
+            Manual.block("iscsi.md", "--chap-secret-file"),
+            "mirrorctl target allow %sshared %svm1".formatted(iqn, iqn),
+            "printf 'info block\\nquit\\n' | "
+                + Manual.block("iscsi.md", "qemu-system").strip().replace(":disks/", ":shared/")
+                + " -S -nodefaults -display none -monitor stdio",
+            "iscsi-inq -i iqn.1993-08.org.debian:01:host1"
+                + " iscsi://host1%%$(cat /etc/mirrorctl/host1.secret)@10.0.0.9/%sshared/0"
+                    .formatted(iqn),
+            Manual.block("monitoring.md", "mirrorctl why"));
+
+    assertThat(printed)
+        .contains("vol is LUN 0", "ide0-hd0", "Vendor:MIRRORCT", "[2/2] [UU]")
+        .containsPattern("n1 .* up");
+  }
+
+  @Test
+  void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
+    HostNeeds.requireRoot();
+    String node = "mirrorctl node --cluster lab --assemble vol=a,b";
+
+    String printed =
+        type(
+            "mkdir only1; truncate -s 16M a b /dev/sdx; ln /dev/sdx only1/new",
+            "mirrorctl create vol a b --cluster lab --assume-clean",
+            node + " --name n1 --socket n1.sock --embedded-zookeeper zk > n1.log 2>&1 &",
+            "ready n1.log",
+            "unshare --mount sh -c 'mount -t tmpfs none only1 && exec \"$@\"' - %s --name n2"
+                    .formatted(node)
+                + " --zookeeper $(sed -n 's/^ready.*zookeeper=//p' n1.log) > n2.log 2>&1 &",
+            "ready n2.log",
+            "mirrorctl add vol only1/new --socket n1.sock &",
+            "until %s; do kill -0 $!; done"
+                .formatted(Manual.block("cluster.md", "confirm").strip()),
+            "wait $!",
+            "mirrorctl detail vol");
+
+    assertThat(printed).containsPattern("spare.*/dev/sdx|/dev/sdx.*spare");
+  }
+}

@@ -1,0 +1,102 @@
+package io.mirrorctl.cli.command;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.base.Splitter;
+import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.Manual.Block;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+/** A test reads each code block of the pages for users, or a table says why none does. */
+class ManualCoverageTest {
+  private static final Pattern CALL =
+      Pattern.compile("Manual\\.block\\(\\s*\"([^\"]+)\",\\s*\"([^\"]+)\"\\)");
+
+  /** Page, words in the block, and what it needs that tests do not have. */
+  private static final String NOT_TYPED =
+      """
+      README.md   | mvn verify                | it runs these tests; .ci/run types it
+      install.md  | packaging/build           | a bare Debian: packaging/try does the same there
+      install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
+      install.md  | docker build              | the built archive: packaging/try does the same
+      security.md | netty-codec.jar           | Debian's ZooKeeper as a service of a real systemd
+      cluster.md  | sg_persist                | a SCSI disk of the kernel
+      iscsi.md    | sg_persist                | a SCSI disk of the kernel
+      iscsi.md    | vrrp_script               | keepalived on two hosts
+      iscsi.md    | find_multipaths           | Linux's initiator: it-tests/src/iscsi/multipath reads it
+      iscsi.md    | iscsiadm -m discovery     | Linux's initiator, and a real systemd
+      iscsi.md    | node.session.auth         | Linux's initiator
+      java.md     | mvn -q install            | it builds the project, into the user's repository
+      java.md     | dependency:build-classpath | the installed modules; JavaPageTest runs the program
+      """;
+
+  private record Words(String page, String words) {
+    boolean areIn(Block block) {
+      return block.is(page, words);
+    }
+  }
+
+  /** Tests that take all blocks of a kind. */
+  private static boolean isOfATestedKind(Block block) {
+    return switch (block.page() + " " + block.kind()) {
+      case "operating.md console", "iscsi.md console" -> true; // OperatingIT
+      case "java.md java", "java.md xml" -> true; // JavaPageTest, JavaPageIT
+      case "security.md properties" ->
+          block.text().contains("secureClientPort"); // SecurityPageTest
+      default -> ManualFilesTest.isOfANode(block);
+    };
+  }
+
+  private static List<Words> notTyped() {
+    return NOT_TYPED
+        .lines()
+        .map(Splitter.on('|').trimResults()::splitToList)
+        .map(row -> new Words(row.get(0), row.get(1)))
+        .toList();
+  }
+
+  private static List<Words> askedForByTests() throws IOException {
+    var asked = new ArrayList<Words>();
+    for (String module : List.of("mirror-dlm", "mirror-node", "mirror-cli", "it-tests")) {
+      try (Stream<Path> files = Files.walk(Path.of("..", module, "src/test/java"))) {
+        for (Path file : files.filter(Files::isRegularFile).toList()) {
+          CALL.matcher(Files.readString(file))
+              .results()
+              .forEach(call -> asked.add(new Words(call.group(1), call.group(2))));
+        }
+      }
+    }
+    return asked;
+  }
+
+  @Test
+  void everyBlockIsTestedOrHasAReason() throws IOException {
+    List<Words> named = new ArrayList<>(askedForByTests());
+    named.addAll(notTyped());
+    List<Block> blocks = Manual.blocks();
+
+    assertThat(blocks).hasSizeGreaterThan(70);
+    assertThat(blocks)
+        .filteredOn(block -> !isOfATestedKind(block))
+        .filteredOn(block -> named.stream().noneMatch(words -> words.areIn(block)))
+        .as("blocks that need a test with Manual.block, or a row in NOT_TYPED")
+        .isEmpty();
+    assertThat(named).allSatisfy(words -> assertThat(blocks).filteredOn(words::areIn).hasSize(1));
+  }
+
+  @Test
+  void noReasonOutlivesTheLackOfATest() throws IOException {
+    List<Words> asked = askedForByTests();
+
+    assertThat(Manual.blocks())
+        .filteredOn(block -> notTyped().stream().anyMatch(words -> words.areIn(block)))
+        .noneMatch(block -> asked.stream().anyMatch(words -> words.areIn(block)));
+  }
+}

@@ -1,0 +1,158 @@
+package io.mirrorctl.cli.command;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.Manual.Block;
+import io.mirrorctl.core.block.HostNeeds;
+import java.io.IOException;
+import java.io.StringReader;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.List;
+import java.util.Map;
+import java.util.Properties;
+import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.MethodSource;
+import tools.jackson.databind.node.ObjectNode;
+import tools.jackson.dataformat.yaml.YAMLMapper;
+
+/** The files that the manual prints, read by the programs that they are for. */
+class ManualFilesTest {
+  private static final YAMLMapper YAML = new YAMLMapper();
+
+  /** Stands for /etc/mirrorctl, and has the files that the manual makes there. */
+  @TempDir static Path etc;
+
+  @TempDir Path directory;
+
+  @BeforeAll
+  static void makeCertificates() throws Exception {
+    HostNeeds.requirePrograms("openssl");
+    assertThat(shell(Manual.block("security.md", "-subj /CN=storage"), etc, Map.of())).isZero();
+    Files.copy(etc.resolve("n1.pem"), etc.resolve("n1.key"));
+    Path secret = Files.writeString(etc.resolve("host2.secret"), "sixteen-letters!");
+    Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
+  }
+
+  /** The status of a script, which finds programs in its directory first. */
+  private static int shell(String script, Path place, Map<String, String> environment)
+      throws IOException, InterruptedException {
+    var shell = new ProcessBuilder("sh", "-c", script).directory(place.toFile());
+    shell.environment().putAll(environment);
+    shell.environment().put("PATH", place + ":" + System.getenv("PATH"));
+    Process process = shell.redirectErrorStream(true).start();
+    String said = new String(process.getInputStream().readAllBytes(), UTF_8);
+    if (process.waitFor() != 0) {
+      System.out.print(said);
+    }
+    return process.exitValue();
+  }
+
+  static boolean isOfANode(Block block) {
+    return block.kind().equals("yaml") && !block.text().contains("scrape_configs");
+  }
+
+  static List<Block> ofNodes() {
+    return Manual.blocks().stream().filter(ManualFilesTest::isOfANode).toList();
+  }
+
+  /** Most blocks are lines to add to the file of a node in a cluster. */
+  @ParameterizedTest
+  @MethodSource("ofNodes")
+  void aNodeCanStart(Block block) throws IOException {
+    var rest = (ObjectNode) YAML.readTree(Manual.block("cluster.md", "cluster: lab"));
+    rest.put("iscsi", "10.0.0.7");
+    rest.remove(YAML.readTree(block.text()).propertyNames());
+    String text = (rest.isEmpty() ? "" : YAML.writeValueAsString(rest)) + block.text();
+    Path file =
+        Files.writeString(
+            directory.resolve("n1.yaml"), text.replace("/etc/mirrorctl", etc.toString()));
+
+    Cli.Run check = Cli.run("config", "--check", file);
+
+    assertThat(check.err()).isEmpty();
+    assertThat(check.code()).isZero();
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "n2, off, 0, off status on",
+    "n2, on, 1, off status",
+    "n2, unreachable, 1, off status",
+    "n1, on, 0, ''"
+  })
+  void theFenceCommandSaysYesOnlyOfAHostThatIsOff(
+      String victim, String power, int status, String calls) throws Exception {
+    program("fence", Manual.block("cluster.md", "ipmitool"));
+    program(
+        "ipmitool",
+        """
+        #!/bin/sh
+        case "$*" in *"-H n2-bmc "*" chassis power "*) ;; *) exit 2 ;; esac
+        for last; do :; done
+        echo $last >> calls
+        [ $POWER != unreachable ] || exit 1
+        if [ $last = status ]; then echo "Chassis Power is $POWER"; else echo "Chassis Power Control: $last"; fi
+        """);
+    Path called = Files.createFile(directory.resolve("calls"));
+
+    assertThat(
+            shell(
+                "./fence",
+                directory,
+                Map.of("MIRRORCTL_NODE", victim, "MIRRORCTL_BY", "n1", "POWER", power)))
+        .isEqualTo(status);
+    assertThat(String.join(" ", Files.readAllLines(called))).isEqualTo(calls);
+  }
+
+  private void program(String name, String text) throws IOException {
+    Path file = Files.writeString(directory.resolve(name), text);
+    Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwx------"));
+  }
+
+  @Test
+  void zooKeeperTakesItsFile() throws Exception {
+    var lines = new Properties();
+    lines.load(new StringReader(Manual.block("cluster.md", "dataDir=")));
+    lines.setProperty("dataDir", directory.toString());
+    Files.writeString(directory.resolve("myid"), "2\n");
+    var config = new QuorumPeerConfig();
+    var before = (Properties) System.getProperties().clone();
+    try {
+      config.parseProperties(lines);
+
+      // it makes a system property of each key that it does not know itself
+      assertThat(System.getProperties().keySet())
+          .filteredOn(key -> !before.containsKey(key) && !key.toString().contains(".server."))
+          .containsExactly("zookeeper.admin.enableServer");
+    } finally {
+      System.getProperties().keySet().retainAll(before.keySet());
+    }
+
+    assertThat(config.getQuorumVerifier().getVotingMembers()).containsOnlyKeys(1L, 2L, 3L);
+    assertThat(config.getPurgeInterval()).isPositive();
+    assertThat(10_000)
+        .as("the session timeout of nodes")
+        .isBetween(config.getMinSessionTimeout(), config.getMaxSessionTimeout());
+    assertThat(Manual.block("cluster.md", "cluster: lab"))
+        .contains("10.0.0.2:" + config.getClientPortAddress().getPort());
+  }
+
+  @Test
+  void prometheusTakesItsFile() throws Exception {
+    HostNeeds.requirePrograms("promtool");
+    Files.writeString(directory.resolve("p.yml"), Manual.block("monitoring.md", "scrape_configs"));
+    Files.copy(
+        Path.of("../packaging/prometheus/alerts.yml"), directory.resolve("prometheus-alerts.yml"));
+
+    assertThat(shell("promtool check config p.yml", directory, Map.of())).isZero();
+  }
+}
