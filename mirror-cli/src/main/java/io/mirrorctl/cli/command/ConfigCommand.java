@@ -16,7 +16,7 @@ import tools.jackson.dataformat.yaml.YAMLWriteFeature;
 @Command(
     name = "config",
     description = {
-      "Print a configuration file that brings back what runs now, or check a file.",
+      "Print a configuration file for what runs now, or check one.",
       "It has the options that the node was started with, and its arrays with the disks that they"
           + " have now: mirrorctl config > n1.yaml, and next time mirrorctl node --config n1.yaml."
     })

@@ -38,7 +38,8 @@ class CompareCommandTest {
 
     assertThat(run.code()).isZero();
     assertThat(run.out()).isEqualTo("identical: 23 MiB on 3 members\n");
-    assertThat(run.err().lines().toList().getLast()).startsWith("compare of 23 MiB: 100 %");
+    assertThat(run.err()) // nothing, unless a busy machine takes 2 s
+        .matches("((compare of .*\n)*compare of 23 MiB: 100 %.*\n)?");
   }
 
   @Test
