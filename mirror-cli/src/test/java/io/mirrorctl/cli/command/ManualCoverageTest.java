@@ -33,6 +33,7 @@ class ManualCoverageTest {
       iscsi.md    | find_multipaths           | Linux's initiator: it-tests/src/iscsi/multipath reads it
       iscsi.md    | iscsiadm -m discovery     | Linux's initiator, and a real systemd
       iscsi.md    | node.session.auth         | Linux's initiator
+      iscsi.md    | <disk type=               | libvirt
       java.md     | mvn -q install            | it builds the project, into the user's repository
       java.md     | dependency:build-classpath | the installed modules; JavaPageTest runs the program
       """;
