@@ -45,7 +45,7 @@ final class BadBlockRepair {
       if (member.logsLacks()) {
         member.onDevice(good).ranges().forEach(member.badBlocks()::written);
         members.recordMended();
-      } else if (!good.isEmpty()) {
+      } else {
         members.unlog(Map.of(member, good));
       }
     }

@@ -431,12 +431,17 @@ final class Member {
   }
 
   /**
-   * The logged sectors that a write of this range goes to. If it has just succeeded, they are good.
+   * The logged ones of these sectors that a write goes to. If it has just succeeded, they are good.
    */
-  BadBlockLog overwrittenIn(SectorRange range) {
-    return writeErrorSeen || badBlocks.isEmpty()
-        ? BadBlockLog.EMPTY
-        : badAmong(BadBlockLog.of(range));
+  BadBlockLog overwrittenAmong(BadBlockLog sectors) {
+    return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
+  }
+
+  /** Whether its log has these sectors of the array, and room for what is left on both sides. */
+  boolean canUnlog(BadBlockLog good) {
+    BadBlockLog rest = badBlocks.log().without(onDevice(good));
+    return !rest.equals(badBlocks.log())
+        && rest.fits(superblock.bblogShift(), superblock.bblogSize());
   }
 
   /** Those of these sectors of a clustered array for which it has no good data. */
@@ -537,6 +542,7 @@ final class Member {
 
   /** What is to be said when it cannot give back what it was just given. */
   IOException unreadable(SectorRange range, IOException cause) {
+    sawWriteError();
     return logsBadBlocks() ? new BadSectors(this, BadBlockLog.of(range), cause) : cause;
   }
 

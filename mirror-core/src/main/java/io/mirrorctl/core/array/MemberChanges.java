@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -356,9 +357,14 @@ final class MemberChanges {
    * Takes places out of the logs of a clustered array, on all nodes. A log without room for two
    * ranges in place of one stays as it is.
    *
-   * @param good sectors of the array that these members hold durably; the caller has their range
+   * @param held sectors of the array that these members hold durably; the caller has their range
    */
-  void unlog(Map<Member, BadBlockLog> good) throws IOException {
+  void unlog(Map<Member, BadBlockLog> held) throws IOException {
+    Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
+    good.entrySet().removeIf(entry -> !entry.getKey().canUnlog(entry.getValue()));
+    if (good.isEmpty()) {
+      return;
+    }
     good.forEach((member, sectors) -> member.badBlocks().repaired(member.onDevice(sectors)));
     try {
       var _ = change(set -> set);

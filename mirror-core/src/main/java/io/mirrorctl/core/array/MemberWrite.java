@@ -260,7 +260,10 @@ final class MemberWrite {
     for (Leg leg : targets) {
       Member member = leg.member();
       overwritten.put(
-          member, done.contains(member) ? member.overwrittenIn(range) : BadBlockLog.EMPTY);
+          member,
+          done.contains(member)
+              ? member.overwrittenAmong(BadBlockLog.of(range))
+              : BadBlockLog.EMPTY);
     }
     overwritten.values().removeIf(BadBlockLog::isEmpty);
   }

@@ -64,7 +64,7 @@ final class PartialWrite {
       member.sawWriteError();
       throw new BadSectors(member, write.refused, write.cause);
     }
-    List<SectorRange> logged = member.overwrittenIn(range).ranges();
+    List<SectorRange> logged = member.overwrittenAmong(all).ranges();
     for (SectorRange bad : logged) {
       if (!write.attempt(bad)) {
         member.sawWriteError();

@@ -12,7 +12,9 @@ import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.function.BooleanSupplier;
@@ -96,9 +98,10 @@ final class RangeCopy {
     ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
     try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
-      BadBlockLog lost = members.current().lost(all, null);
-      Result result =
-          areLogged(lost, targets(members.current(), null, wanted)) ? Result.DONE : Result.CHANGED;
+      // a member with larger sectors may have come in since they were logged
+      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
+      List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
+      Result result = areLogged(lost, filled) ? Result.DONE : Result.CHANGED;
       for (SectorRange part : members.current().alike(all.without(lost))) {
         for (SectorRange piece : late.alike(part)) {
           if (result == Result.DONE) {
@@ -139,6 +142,7 @@ final class RangeCopy {
       throws IOException {
     List<Legs.Failure> failures = List.of();
     Optional<Legs.Failure> unreadable = Optional.empty();
+    Map<Member, BadBlockLog> overwritten;
     MemberSet set;
     Leg source;
     gate.enter();
@@ -157,18 +161,31 @@ final class RangeCopy {
           failures = fill(targets, range, buffer.flip());
         }
       }
+      overwritten = overwritten(targets, BadBlockLog.of(range));
     } finally {
       gate.exit();
     }
     if (source == null || unreadable.isPresent()) {
       return copyByPieces(range, wanted, buffer.clear(), unreadable, set);
     }
-    return ended(failures);
+    return ended(failures, overwritten);
   }
 
-  private Result ended(List<Legs.Failure> failures) {
-    failures.forEach(writes::lose);
-    return failures.isEmpty() ? Result.DONE : Result.CHANGED;
+  /** The logged places among these sectors, which the targets were sent. Inside the gate. */
+  private static Map<Member, BadBlockLog> overwritten(List<Leg> targets, BadBlockLog sectors) {
+    Map<Member, BadBlockLog> all = new LinkedHashMap<>();
+    targets.forEach(leg -> all.put(leg.member(), leg.member().overwrittenAmong(sectors)));
+    return all;
+  }
+
+  private Result ended(List<Legs.Failure> failures, Map<Member, BadBlockLog> overwritten)
+      throws IOException {
+    if (!failures.isEmpty()) {
+      failures.forEach(writes::lose);
+      return Result.CHANGED;
+    }
+    members.unlog(overwritten);
+    return Result.DONE;
   }
 
   /**
@@ -201,6 +218,8 @@ final class RangeCopy {
     }
     buffer.clear().limit((int) range.lengthBytes());
     List<Legs.Failure> failures = new ArrayList<>();
+    BadBlockLog readable = BadBlockLog.of(range).without(lost);
+    Map<Member, BadBlockLog> overwritten;
     List<Leg> targets;
     gate.enter();
     try {
@@ -211,14 +230,15 @@ final class RangeCopy {
           targets(set, mended, wanted).stream()
               .filter(leg -> !salvages || !isAlone(set, leg)) // whose own data that would be
               .toList();
-      for (SectorRange part : BadBlockLog.of(range).without(lost).ranges()) {
+      for (SectorRange part : readable.ranges()) {
         int at = (int) (part.startBytes() - range.startBytes());
         failures.addAll(fill(targets, part, buffer.slice(at, (int) part.lengthBytes())));
       }
+      overwritten = overwritten(targets, readable);
     } finally {
       gate.exit();
     }
-    if (ended(failures) != Result.DONE) {
+    if (ended(failures, overwritten) != Result.DONE) {
       return Result.CHANGED;
     }
     for (Leg leg : targets) {

@@ -84,6 +84,26 @@ class SharedBadBlockLogTest {
     }
   }
 
+  @Test
+  void aWriteThatWouldSplitARangeOfAFullLogHoldsNoNodeUp() throws Exception {
+    List<SimDisk> disks = withLogs(2);
+    SimDisk bad = disks.get(0);
+    List<SectorRange> all = new ArrayList<>();
+    for (int i = 0; i < 8 * 512 / 8; i++) {
+      all.add(ArrayRig.onDisk(bad, 2L * i * PIECE, PIECE));
+    }
+    log(bad, BadBlockLog.of(all));
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      one.write(PIECE, 1, PIECE);
+      long events = ArrayRig.superblock(bad).events();
+      one.write(512, 2, 512);
+      assertThat(ArrayRig.superblock(bad).events()).isEqualTo(events);
+      assertThat(logged(bad)).isEqualTo(BadBlockLog.of(all));
+      assertThat(one.read(512, 512)).isEqualTo(ArrayRig.bytes(2, 512));
+    }
+  }
+
   private static void log(SimDisk disk, BadBlockLog bad) throws IOException {
     Superblock own = ArrayRig.superblock(disk).toBuilder().with(Feature.BAD_BLOCKS).build();
     long place = (own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES;

@@ -129,6 +129,18 @@ class SharedLostSectorsTest {
   }
 
   @Test
+  void aDiskThatWasAwayGetsWhatWasRestoredMeanwhile() throws Exception {
+    rescue();
+    one.array().members().fail(fresh.name());
+    one.write(FIRST, 7, SECTOR);
+    two.array().members().reAdd(fresh.name());
+    awaitInSync(two);
+    assertThat(logged(fresh)).isEqualTo(at(fresh, SECOND, SECTOR));
+    one.fail(0);
+    assertHasAllBut(one, SECOND);
+  }
+
+  @Test
   void aLogThatIsEmptyGoesAndADiskThatRefusesAWriteIsFailedAgain() throws Exception {
     rescue();
     one.write(0, 8, CHUNK);
@@ -156,6 +168,27 @@ class SharedLostSectorsTest {
     one.array().members().growMembers(1);
     one.add(spare);
     assertThat(ArrayRig.superblock(spare).bblogSize()).isZero();
+  }
+
+  @Test
+  void aDiskWithLargerSectorsLacksWholeOnes() throws Exception {
+    rescue();
+    one.fail(0);
+    one.array().members().remove(sick.name());
+    cluster.close();
+    try (var alone =
+        ArrayRig.assemble(ArrayOptions.DEFAULT.withRun(true).withForce(true), List.of(fresh))) {
+      alone.array().changeLogicalBlockSizeAtStop(4096);
+    }
+    cluster = new DiskSharers(List.of(fresh.reopen()));
+    two = cluster.join();
+    SimDisk large = cluster.bring(new SimDisk("large", ArrayRig.DISK_BYTES, 4096));
+    fill(large);
+    assertThat(logged(large)).isEqualTo(at(large, 0, 4096).with(at(large, SECOND, 4096)));
+    two.write(0, 8, 4096);
+    two.fail(0);
+    assertThat(two.read(0, 4096)).isEqualTo(bytes(8, 4096));
+    assertThat(two.read(4096, 4096)).isEqualTo(bytes(7, 4096));
   }
 
   @Test
