@@ -17,6 +17,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -342,6 +343,39 @@ class CommandsBetweenHeadsTest {
             send(all.get(3), longWrite, data));
 
     assertThat(writes).map(this::outcome).containsOnly("GOOD");
+  }
+
+  @Test
+  void aVisitThatLosesItsTurnGoesBack() {
+    ScsiCommand visit = writeOfGuest(b, a.host());
+    assertThat(visit.visit()).isEqualTo(SharedRanges.Visit.SERVED);
+
+    goesBackDuringALongWrite(visit, b.host());
+  }
+
+  /** Since the master has changed, writes can be on their way in both directions. */
+  @Test
+  void aWriteForAFormerMasterWaitsForNoLongWrite() {
+    ScsiCommand write = writeOfGuest(a, b.host());
+    isProxyMode = true; // from now on only B uses the disk
+
+    goesBackDuringALongWrite(write, a.host());
+  }
+
+  private static ScsiCommand writeOfGuest(Head at, Initiator of) {
+    Guest guest = at.target.welcome(((TargetNexus) of.nexus()).session(), false);
+    byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
+    return guest.take(Initiator.shape(BLOCK).identity(), cdb, 0);
+  }
+
+  private void goesBackDuringALongWrite(ScsiCommand write, Initiator host) {
+    ScsiCommand longer = host.take("8a 00 0000000000000000 00008800 00 00");
+    ByteBuffer piece = ByteBuffer.allocate(LongCommand.PIECE_BYTES);
+    assertThat(outcome(begin(() -> longer.execute(piece, Initiator.PATIENT))))
+        .isEqualTo(ScsiResult.GOOD);
+
+    assertThat(outcome(begin(() -> write.execute(ByteBuffer.allocate(BLOCK), Initiator.PATIENT))))
+        .isNull();
   }
 
   /** A does not know the size of the unit. */
