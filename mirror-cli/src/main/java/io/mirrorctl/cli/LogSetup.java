@@ -56,7 +56,8 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       context.getLogger("org.apache.zookeeper").setLevel(Level.ERROR);
       // prints a stack trace at each attempt to connect by TLS that fails
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNetty").setLevel(Level.OFF);
-      // warns at each attempt to reach a server whose name does not resolve, several times a second
+      // log each attempt to reach a server whose name does not resolve, every second or more often
+      context.getLogger("org.apache.zookeeper.ClientCnxnSocketNIO").setLevel(Level.OFF);
       context.getLogger("org.apache.zookeeper.client.StaticHostProvider").setLevel(Level.OFF);
     }
     return ExecutionStatus.DO_NOT_INVOKE_NEXT_IF_ANY;

@@ -41,6 +41,7 @@ class LogSetupTest {
   @CsvSource({
     "org.apache.curator.ConnectionState, WARNING",
     "org.apache.zookeeper.ClientCnxn, WARNING",
+    "org.apache.zookeeper.ClientCnxnSocketNIO, ERROR",
     "org.apache.zookeeper.ClientCnxnSocketNetty, ERROR",
     "org.apache.zookeeper.client.StaticHostProvider, ERROR"
   })
