@@ -4,6 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -50,8 +51,14 @@ final class Glance<T> {
   }
 
   T get() {
+    return fresh(PATIENCE_MILLIS).orElseGet(() -> last);
+  }
+
+  /** Waits so long for a look that is due; empty if it has not ended by then. */
+  Optional<T> fresh(long patienceMillis) {
     try {
-      var _ = begun().get(PATIENCE_MILLIS, TimeUnit.MILLISECONDS);
+      var _ = begun().get(patienceMillis, TimeUnit.MILLISECONDS);
+      return Optional.of(last);
     } catch (TimeoutException e) {
       LOG.log(Level.DEBUG, "the last answer has to do");
     } catch (ExecutionException e) {
@@ -59,7 +66,7 @@ final class Glance<T> {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
-    return last;
+    return Optional.empty();
   }
 
   private synchronized CompletableFuture<Void> begun() {

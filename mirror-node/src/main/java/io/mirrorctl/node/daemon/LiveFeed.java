@@ -31,6 +31,9 @@ final class LiveFeed {
   /** A little less, so that each event has a new state. */
   private static final long FRESH_MILLIS = 900;
 
+  /** So long the page waits for a state; without scripts, an old one would never be corrected. */
+  private static final long PAGE_MILLIS = 5_000;
+
   private final Glance<Optional<Look>> state;
   private final Env env;
 
@@ -54,7 +57,12 @@ final class LiveFeed {
    * are relative, so that it also works below a path of a proxy.
    */
   Page page() {
-    String first = state.get().map(this::header).orElse("<h1>Connecting</h1>");
+    String first =
+        state
+            .fresh(PAGE_MILLIS)
+            .flatMap(look -> look)
+            .map(this::header)
+            .orElse("<h1>Connecting</h1>");
     return Page.of(
         200,
         "text/html; charset=utf-8",
