@@ -70,7 +70,7 @@ final class ConfigText {
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,
-          "configuration file %s; check --config".formatted(Failure.of(e).text()),
+          "configuration file %s; check its path".formatted(Failure.of(e).text()),
           e);
     } catch (IOException e) {
       throw new CommandException(

@@ -331,7 +331,7 @@ class NodeFileTest {
     Cli.Run run = Cli.run("node", "--config", directory.resolve("gone.yaml"));
 
     assertThat(run.code()).isEqualTo(1);
-    assertThat(run.err()).contains("gone.yaml: no such file or directory; check --config");
+    assertThat(run.err()).contains("gone.yaml: no such file or directory; check its path");
   }
 
   @Test
