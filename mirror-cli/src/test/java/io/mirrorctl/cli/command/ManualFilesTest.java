@@ -37,7 +37,6 @@ class ManualFilesTest {
   static void makeCertificates() throws Exception {
     HostNeeds.requirePrograms("openssl");
     assertThat(shell(Manual.block("security.md", "-subj /CN=storage"), etc, Map.of())).isZero();
-    Files.copy(etc.resolve("n1.pem"), etc.resolve("n1.key"));
     Path secret = Files.writeString(etc.resolve("host2.secret"), "sixteen-letters!");
     Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
   }
