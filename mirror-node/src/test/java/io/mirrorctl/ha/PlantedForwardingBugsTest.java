@@ -87,6 +87,13 @@ class PlantedForwardingBugsTest {
             SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
             "[the block]"),
         bug(
+            "a head carries out a write for another one that its host does not count on",
+            "ha/GuestCommands",
+            "boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);",
+            "boolean may = true;",
+            SCHEDULES + "aLostVisitDoesNotBeginAfterItWasRepeated",
+            "[writers]"),
+        bug(
             "a head trusts the other one's judgement",
             TASK,
             "Admission.check(",

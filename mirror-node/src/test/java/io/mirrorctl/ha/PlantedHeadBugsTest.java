@@ -155,13 +155,6 @@ class PlantedHeadBugsTest {
               HeadLife.CALM,
               "refuses without a cause"),
           bug(
-              "a head carries out a write for another one that its host does not count on",
-              "ha/GuestCommands",
-              "boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);",
-              "boolean may = true;",
-              HeadLife.TROUBLED,
-              "lands behind"),
-          bug(
               "a write begins although its host has given the path up",
               "core/block/ClientLease",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",

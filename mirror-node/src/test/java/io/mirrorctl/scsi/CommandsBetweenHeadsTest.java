@@ -310,6 +310,20 @@ class CommandsBetweenHeadsTest {
   }
 
   @Test
+  void aLostVisitDoesNotBeginAfterItWasRepeated() {
+    Initiator host = a.host();
+    b.way = new CompletableFuture<>();
+    CompletableFuture<String> old = write(host, WRITE, 1);
+    link.breakOff();
+    assertThat(outcome(old)).isEqualTo("GOOD");
+
+    b.way.complete(null);
+
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(writers).as("writers").containsExactly("A");
+  }
+
+  @Test
   void aHeadThatADiskHoldsUpGetsNoMoreVisits() {
     Initiator host = a.host();
     b.has.add(7L);
