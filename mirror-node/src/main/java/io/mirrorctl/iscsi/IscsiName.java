@@ -36,7 +36,7 @@ public final class IscsiName {
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);
-    if (!name.startsWith(QEMU)) {
+    if (!name.startsWith(QEMU) || name.contains("\ufffd")) { // which stands for any invalid bytes
       return of(text);
     }
     var plain = new StringBuilder();

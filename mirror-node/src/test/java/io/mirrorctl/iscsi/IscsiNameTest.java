@@ -38,6 +38,13 @@ class IscsiNameTest {
     assertThat(IscsiName.ofInitiator(qemu + plain)).isEqualTo(qemu + plain);
   }
 
+  /** Different names would become one. */
+  @Test
+  void aNameThatWasNotUtf8IsRefused() {
+    assertThatThrownBy(() -> IscsiName.ofInitiator("iqn.2008-11.org.linux-kvm:b\ufffdro"))
+        .hasMessageContaining("is no iSCSI name");
+  }
+
   @Test
   void theCaseOfLettersMeansNothing() {
     assertThat(IscsiName.of("EUI.02004567A425678D")).isEqualTo("eui.02004567a425678d");
