@@ -4,11 +4,15 @@ import static com.google.common.base.Strings.isNullOrEmpty;
 
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /** Where a process keeps what has to outlive it. */
 final class StateDirectory {
+  private static final Path IN_HOME = Path.of(".local", "state");
+
   private StateDirectory() {}
 
   /**
@@ -17,8 +21,17 @@ final class StateDirectory {
    * @throws CommandException if the user has no home, and has named no other place
    */
   static Path ours() throws CommandException {
-    return state(System.getenv(), System.getProperty("user.name"), System.getProperty("user.home"))
-        .resolve("mirrorctl");
+    return inUse(
+        state(System.getenv(), System.getProperty("user.name"), System.getProperty("user.home"))
+            .resolve("mirrorctl"));
+  }
+
+  /** In container images of earlier releases this directory was the home, with the state in it. */
+  static Path inUse(Path ours) {
+    Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");
+    boolean isUsed =
+        Stream.of("nodes", "targets", "fences").map(ours::resolve).anyMatch(Files::exists);
+    return Files.isDirectory(earlier) && !isUsed ? earlier : ours;
   }
 
   static Path state(Map<String, String> environment, String user, String home)
@@ -30,11 +43,13 @@ final class StateDirectory {
     if ("root".equals(user)) {
       return Path.of("/var/lib");
     }
-    if (!Path.of(home).isAbsolute()) { // Java says "?" if it knows none
+    Path state = Path.of(home).resolve(IN_HOME);
+    // Java says "?" if it knows no home, and earlier releases made a directory of that name
+    if (!state.isAbsolute() && !Files.isDirectory(state.resolve("mirrorctl"))) {
       throw new CommandException(
           ExitCode.USAGE,
           "there is no directory for the state that must outlive this process: this user has no home; set XDG_STATE_HOME to a directory that is kept, or set HOME");
     }
-    return Path.of(home, ".local", "state");
+    return state;
   }
 }
