@@ -51,7 +51,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     root.setLevel(Level.toLevel(level, Level.WARN));
     root.addAppender(appender);
     if (root.getLevel() == Level.WARN) {
-      // what they warn of, a lost connection for instance, is told by us in our own words
+      // we report what they warn of, such as a lost connection, in our own words
       context.getLogger("org.apache.curator").setLevel(Level.ERROR);
       context.getLogger("org.apache.zookeeper").setLevel(Level.ERROR);
       // prints a stack trace at each attempt to connect by TLS that fails

@@ -92,7 +92,7 @@ public final class LockManager implements AutoCloseable {
    * The same with all that can be set. The session timeout of the servers' options does not count,
    * as it follows from the cluster's heartbeat.
    *
-   * @param listener hears who comes and goes, and if this node halts
+   * @param listener is notified when nodes join or go, and if this node halts
    */
   public static LockManager join(
       ZooKeeperOptions servers, MemberSettings settings, MembershipListener listener)
@@ -156,9 +156,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  /**
-   * An error is a broken promise, of the lock manager's or of who uses it: not to be gone on from.
-   */
+  /** An error means that the lock manager or its user broke a contract: the node must not go on. */
   private static void failed(MemberSettings settings, Membership membership, Throwable thrown) {
     LOG.error("node {}: a callback failed", settings.node(), thrown);
     if (thrown instanceof Error) {
@@ -180,7 +178,7 @@ public final class LockManager implements AutoCloseable {
   /**
    * Joins a lockspace. All parts of a program share what the first call returns.
    *
-   * @param listener hears who comes and goes
+   * @param listener is notified when members join or go
    * @throws IOException if it cannot, saying why
    * @throws IllegalStateException if this node is in that lockspace
    */
@@ -192,7 +190,7 @@ public final class LockManager implements AutoCloseable {
     return lockspace;
   }
 
-  /** Joins a lockspace of 64 slots and the broadcasts in it; who does not answer has 30 s. */
+  /** Joins a lockspace of 64 slots and the broadcasts in it; a member has 30 s to answer. */
   public LockspaceChannel channel(String name, MessageListener receiver) throws IOException {
     return channel(name, ChannelSettings.DEFAULT, new LockspaceListener() {}, receiver);
   }
@@ -203,7 +201,7 @@ public final class LockManager implements AutoCloseable {
    * when it has sent something in its first transaction, it halts, which the listener of the
    * membership hears.
    *
-   * @param listener hears who comes and goes
+   * @param listener is notified when members join or go
    * @param receiver applies the messages of the others, from the end of this call on at the latest
    * @throws IOException if it cannot, saying why; the lockspace is left again then
    * @throws IllegalStateException if this node is in that lockspace
@@ -333,7 +331,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  /** The cluster's services: who is up, eject, regroup, the lease. */
+  /** The cluster's services: which nodes are up, eject, regroup, the lease. */
   public Membership membership() {
     return membership;
   }

@@ -58,8 +58,8 @@ public final class CommandProxy implements LinkListener, MasterPath {
   }
 
   /**
-   * Whether initiators are to use this way: also while it is down for a moment, as they are told
-   * BUSY then, and come again.
+   * Whether initiators are to use this way: also while it is down for a moment, as they get BUSY
+   * then and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < PATIENCE;

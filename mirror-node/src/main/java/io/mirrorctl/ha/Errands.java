@@ -55,7 +55,9 @@ final class Errands {
 
   private static final Duration LOOK = Duration.ofMillis(500);
 
-  /** How long ahead the other head is told at most that an initiator counts on a command. */
+  /**
+   * How far ahead, at most, this head reports to the other that an initiator counts on a command.
+   */
   private static final long LONGEST = TimeUnit.SECONDS.toNanos(5);
 
   /** A visit that takes longer shows that a disk holds the other head up. */
@@ -71,7 +73,7 @@ final class Errands {
   private final Map<Long, Waiting> waiting = new ConcurrentHashMap<>();
   private final AtomicLong last = new AtomicLong();
 
-  /** Those that the other head has been told of, each with its number there. */
+  /** Sessions announced to the other head, each with its number there. */
   private final Map<NexusSession, Long> told = new ConcurrentHashMap<>();
 
   /** Whether the other head may know what a visit is; one of an earlier release takes the range. */
@@ -142,7 +144,7 @@ final class Errands {
           one.ask();
         } catch (DeviceException | OutOfMemoryError e) {
           places.release();
-          one.errand.ended(null); // a thread tries again, and tells
+          one.errand.ended(null); // a thread retries and reports the outcome
         }
       }
     });
@@ -212,7 +214,7 @@ final class Errands {
 
   // ---- what comes
 
-  /** The other head tells how a command has ended. */
+  /** The other head reports how a command has ended. */
   void ended(long id, ByteBuffer message) throws ProtocolViolation {
     Waiting one = waiting.get(id);
     if (one == null) {
@@ -247,8 +249,8 @@ final class Errands {
 
     /**
      * @param session its number
-     * @param whenOver told once when it has ended or the link is down, unless it was not asked for;
-     *     {@link #outcome} follows
+     * @param whenOver called once when the command has ended or the link is down, unless the
+     *     command was not sent; {@link #outcome} follows
      */
     Waiting(Errand errand, long session, Consumer<Waiting> whenOver) {
       this.errand = errand;
@@ -334,7 +336,7 @@ final class Errands {
       return errand.isVisit() && now - since > OVERDUE;
     }
 
-    /** Tells the other head what has become of its initiator. */
+    /** Reports to the other head what has become of the command's initiator. */
     void look() {
       if (errand.isAborted()) {
         LinkAnswer _ = link.send(LinkChannel.COMMANDS, id, ProxyWord.ABORT::begin);
@@ -361,7 +363,7 @@ final class Errands {
       result = end;
     }
 
-    /** The other head has told its end, or cannot any more. */
+    /** The other head has reported the command's end, or no longer can. */
     void end() {
       if (waiting.remove(id) != null) {
         whenOver.accept(this);

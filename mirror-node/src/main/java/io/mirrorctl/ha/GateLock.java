@@ -25,13 +25,12 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The gate of one LUN: a lock that each head holds in PR while it lets commands in, and that one
- * has in EX while it changes the record, whose version the value block tells.
+ * The gate of one LUN: a lock that each head holds in PR while it lets commands in, and in EX while
+ * it changes the record. The value block holds the record's version.
  *
- * <p>Who wants EX first takes the LUN's turn, a lock of its own. So one head at a time asks for it,
- * all in the order in which they came, and whoever is in NL waits for PR alone: no version of the
- * record passes it by. With two heads, a change of the record costs five commits, one of them the
- * other head's.
+ * <p>A head that wants EX first takes the LUN's turn, a separate lock. So one head at a time asks
+ * for EX, in order of arrival, and a head in NL waits only for PR: it misses no version of the
+ * record. With two heads, a change of the record costs five commits, one of them the other head's.
  *
  * <p>Threading: one thread at a time. An {@link IOException} says that this head's part is over.
  */
@@ -109,7 +108,7 @@ final class GateLock {
    * @param left whether nobody wants that any more: a dead head may have EX until its death is sure
    */
   ValueBlock giveWay(BooleanSupplier left) throws IOException {
-    // behind EX: else, of several heads, one could always have PR again before the last gives it up
+    // queued after EX: else one of several heads could always regain PR before the last releases it
     LockRequest again = LockRequest.to(LockMode.PR).behindOthers();
     // in one commit: in between two changes could pass, and one would not be seen
     CompletableFuture<RunOutcome> asked =
@@ -152,7 +151,7 @@ final class GateLock {
     return true;
   }
 
-  /** Waits for the gate; who is in the way for too long is ejected. */
+  /** Waits for the gate; ejects heads that block it for too long. */
   private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -239,8 +238,8 @@ final class GateLock {
   }
 
   /**
-   * Gives it up for good. Who is the last makes the value block zero, so that nothing of it stays
-   * in the store.
+   * Gives it up for good. The last head zeroes the value block, so that nothing of it stays in the
+   * store.
    */
   void close() throws IOException {
     if (closed) {

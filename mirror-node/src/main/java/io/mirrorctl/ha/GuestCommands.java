@@ -39,7 +39,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A change begins only while its initiator surely counts on it: for as long as the other head
  * has said, counted from the sending of the last ping that the other head had heard then. It also
- * has to begin before it has waited for too long, which is told in the same way.
+ * has to begin before it has waited too long; that limit is reported in the same way.
  *
  * <p>Threading: {@link #received} is for the thread that reads. Commands that come together begin
  * together, on another one; those that have to wait have one of their own.
@@ -160,7 +160,7 @@ final class GuestCommands {
     Burst.afterwards(beginning);
   }
 
-  /** A disk may hold who submits. */
+  /** A disk may block the thread that submits. */
   private void startReady() {
     var together = new ArrayList<Running>();
     for (Running one = ready.poll(); one != null; one = ready.poll()) {
@@ -358,7 +358,7 @@ final class GuestCommands {
     private boolean isStarted(ScsiCommand taken, Batch batch) {
       try {
         return taken.start(batch, data, this);
-      } catch (OutOfMemoryError e) { // of buffers, which execute tells as it should be told
+      } catch (OutOfMemoryError e) { // of buffers, which execute reports properly
         return false;
       }
     }
@@ -399,7 +399,7 @@ final class GuestCommands {
           ScsiStatus.CHECK_CONDITION, Sense.INTERNAL_FAILURE.encode(false), 0, 0, null);
     }
 
-    /** Sends what the command returns, and behind that how it has ended. */
+    /** Sends what the command returns, and then how it has ended. */
     private void answer(ScsiResult result) {
       ByteBuffer returned = result.data();
       int length = returned == null ? 0 : returned.remaining();
@@ -447,7 +447,7 @@ final class GuestCommands {
       return guest == null ? ofVisit : ofVisit.withBlocks(guest.blocks(unit));
     }
 
-    /** It does nothing any more, which the other head is told. */
+    /** The command does nothing any more; reports that to the other head. */
     private void end(GuestResult result) {
       GuestResult said = complete(result);
       running.remove(id);

@@ -169,7 +169,7 @@ public final class HeadGates implements Closeable {
 
   /**
    * For how long, in nanoseconds, a head waits for the gate of a LUN before it goes on without it.
-   * Who waits for several that the same dead head has does so once.
+   * If one dead head holds several gates, the head waits that long only once.
    */
   long patience() {
     long vain = lastInVain;
@@ -195,7 +195,7 @@ public final class HeadGates implements Closeable {
     onLoss.put(array, task);
   }
 
-  /** Who serves the LUN anew by now still hears of it. */
+  /** Forgets only this task: one that serves the LUN anew by now is still notified of a loss. */
   public void forget(UUID array, Runnable task) {
     boolean _ = onLoss.remove(array, task);
   }

@@ -28,7 +28,7 @@ final class Overdue {
 
   private static final long LIMIT = TimeUnit.SECONDS.toNanos(35);
 
-  /** Who has not asked for so long waits for nothing. */
+  /** A head that has not asked for this long no longer counts as waiting. */
   private static final long PAUSE = TimeUnit.SECONDS.toNanos(10);
 
   private final HeadGates gates;

@@ -30,19 +30,19 @@ import org.jspecify.annotations.Nullable;
  * the commands of all of them (docs/protocols/heads.md).
  *
  * <p>A head that is gone holds a change up until its death is sure and the slot that it had of the
- * array is taken over: a write that it had begun cannot come behind the change. Commands go on
- * meanwhile. What its sessions held is given up then.
+ * array is taken over: a write that it had begun cannot take effect after the change. Commands go
+ * on meanwhile. What its sessions held is given up then.
  *
- * <p>No command is let in without the node's lease. But it may end behind that: who answers an
- * initiator asks {@link HeadGates#hasLease} last.
+ * <p>No command is let in without the node's lease. But a command may end after the lease has: code
+ * that answers an initiator checks {@link HeadGates#hasLease} last.
  */
 public final class SharedLunState implements LunState, Closeable {
   private static final System.Logger LOG = System.getLogger(SharedLunState.class.getName());
 
-  /** After so long an initiator is told BUSY, before it gives the command up. */
+  /** After this long an initiator gets BUSY, before it gives up on the command. */
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(25);
 
-  /** Who waits for the gate to begin with looks so often whether anybody still wants that. */
+  /** How often a thread that waits for the gate at the start checks whether it is still wanted. */
   private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
 
   private static final String NOT_LEFT =
@@ -50,7 +50,7 @@ public final class SharedLunState implements LunState, Closeable {
 
   private static final String OTHER_CHANGE = "another change of it has not ended";
 
-  /** Until something is looked at again that is not told. */
+  /** Polling interval for changes that come with no notification. */
   private static final Duration LOOK = Duration.ofMillis(100);
 
   private final HeadGates gates;
@@ -79,12 +79,15 @@ public final class SharedLunState implements LunState, Closeable {
 
   private final Runnable missing = this::restoreSoon;
 
-  /** Replaced while nobody is inside, by who has {@link #use}. */
+  /** Replaced while no command is inside, by the holder of {@link #use}. */
   private volatile LunRecord record;
 
   private final KeptRecord kept;
 
-  /** Whether this head knows the record, and lets commands in; changed by who has {@link #use}. */
+  /**
+   * Whether this head knows the record, and lets commands in; changed by the holder of {@link
+   * #use}.
+   */
   private volatile boolean begun;
 
   /**
@@ -177,7 +180,7 @@ public final class SharedLunState implements LunState, Closeable {
     hearOfNodes();
   }
 
-  /** With {@link #use} it does not take long, as who closes this waits; false if it has failed. */
+  /** Holds {@link #use} only briefly, as a thread that closes this waits; false on failure. */
   private boolean tryToBegin() {
     changes.take(); // one that began before the record was lost may have the turn
     use.take();
@@ -256,7 +259,7 @@ public final class SharedLunState implements LunState, Closeable {
 
   private boolean attempt() throws IOException {
     if (kept.read().isEmpty()) {
-      if (!lost && !lock.isShared()) { // else who knows it writes it again
+      if (!lost && !lock.isShared()) { // else a head that knows the record rewrites it
         lost = true;
         commands.open();
       }
@@ -382,7 +385,7 @@ public final class SharedLunState implements LunState, Closeable {
     LunRecord seen = enter();
     try {
       if (seen.changed(why, to).equals(seen)) {
-        return seen; // who may change nothing stops nobody
+        return seen; // a command that may change nothing blocks no others
       }
       if (lost) { // asked inside: once it is found again, what was seen is not the record
         throw busy(LOST);
@@ -412,7 +415,7 @@ public final class SharedLunState implements LunState, Closeable {
     boolean mine = false;
     boolean exclusive = false;
     try {
-      // who gives way here has PR again soon, as no other head can want it
+      // a thread that gives way here has PR again soon, as no other head can want the gate
       mine = use.take(deadline);
       if (!mine) {
         throw busy(OTHER_CHANGE);
@@ -497,14 +500,14 @@ public final class SharedLunState implements LunState, Closeable {
       wanted.set(false);
       if (begun && !over) { // else it has no part in the gate
         empty();
-        restore(); // who has not read it yet may need this head for that
+        restore(); // a head that has not read the record yet may need this head for that
         knows(false);
         learn(lock.giveWay(() -> over));
         knows(true);
         commands.open();
-        freeForTheGone(); // who made the last change may have died in it
+        freeForTheGone(); // the head that made the last change may have died during it
       }
-    } catch (KeptRecord.LostException e) { // and who made the last change has died
+    } catch (KeptRecord.LostException e) { // and the head that made the last change has died
       beginAnew();
     } catch (IOException e) {
       end(e);
@@ -628,7 +631,7 @@ public final class SharedLunState implements LunState, Closeable {
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // it ends with the node's part
     } finally {
-      commands.open(); // who waits is told
+      commands.open(); // wakes the commands that wait
       use.end();
     }
   }

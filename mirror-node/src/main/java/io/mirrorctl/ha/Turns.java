@@ -15,7 +15,7 @@ final class Turns {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
 
-  /** Who has the turn is the first. */
+  /** The first thread has the turn. */
   private final Queue<Thread> queue = new ArrayDeque<>();
 
   Turns(Env env) {

@@ -6,7 +6,7 @@ import java.util.Optional;
 /**
  * What a login has agreed on.
  *
- * @param initiator who has logged in, and proved it if the target wants that
+ * @param initiator the port that has logged in, authenticated if the target requires that
  * @param target that of a normal session; empty for discovery
  * @param group tag of the portal group by which it came; 0 for discovery
  * @param headerDigest whether CRC32C follows each header, from the first request after the login

@@ -14,9 +14,10 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The security stage of one login: an initiator proves by CHAP who it is, and we do if it asks.
+ * The security stage of one login: an initiator proves its identity by CHAP, and we prove ours if
+ * it asks.
  *
- * <p>Whoever fails hears nothing of why.
+ * <p>An initiator that fails gets no reason.
  */
 final class Authentication {
   private static final int CHALLENGE_BYTES = 32;
@@ -51,7 +52,7 @@ final class Authentication {
   }
 
   /**
-   * Whether the initiator may go on to what lies behind this stage.
+   * Whether the initiator may continue past this stage.
    *
    * @throws LoginRefusal if it wants to without having begun what is required
    */
@@ -124,7 +125,7 @@ final class Authentication {
     byte[] answer =
         Optional.ofNullable(response).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
     Chap proved = null;
-    for (Chap one : known) { // all of them, and both parts: time must not tell which was wrong
+    for (Chap one : known) { // all of them, and both parts: timing must not reveal which was wrong
       Credentials expected = one.initiator();
       boolean sameUser = MessageDigest.isEqual(expected.user().getBytes(UTF_8), user);
       boolean sameSecret =

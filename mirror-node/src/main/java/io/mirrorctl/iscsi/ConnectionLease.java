@@ -8,8 +8,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Whether an initiator surely still counts on what it has sent by a connection. If its network was
- * cut for a while it may have given the connection up, sent a write again by another, and newer
- * ones behind it; the old one, in a queue or a buffer on the way, must not take effect then.
+ * cut for a while it may have given the connection up, sent a write again through another, and
+ * newer writes after it; the old write, in a queue or a buffer on the way, must not take effect
+ * then.
  *
  * <p>So the lease ends {@link #LENGTH} after the sending of the last ping, or of the last request
  * for data, that the initiator has answered. Pings go out each second while commands come, and when
@@ -94,7 +95,7 @@ final class ConnectionLease {
     return true;
   }
 
-  /** The ping is about to leave, behind all that was sent before; returns its tag. */
+  /** The ping is about to leave, after all that was sent before; returns its tag. */
   synchronized int sending() {
     sent = now();
     unsent = false;

@@ -7,11 +7,11 @@ import io.mirrorctl.net.ByteBudget;
 import java.util.ArrayDeque;
 
 /**
- * The memory that the data of one session has. Commands get it in their order, and nobody waits in
- * the thread that reads: behind a command without memory may lie the data of others that have some.
- * What comes unasked must have a place at once, and so has a budget of its own. Commands with
- * little data never wait: reservations are among them, and others may hold all the memory until
- * these have taken effect.
+ * The memory that the data of one session has. Commands get it in their order, and the thread that
+ * reads never waits for it: a command without memory may be followed by the data of others that
+ * have some. What comes unasked must have a place at once, and so has a budget of its own. Commands
+ * with little data never wait: reservations are among them, and others may hold all the memory
+ * until these have taken effect.
  *
  * <p>Threading: safe from any thread.
  */
@@ -80,8 +80,8 @@ final class DataMemory {
   /**
    * Counts a buffer for a task as soon as there is room.
    *
-   * @param then runs behind that, unless {@link #forget} came first, which waits for it; runs also
-   *     when nobody gets any more
+   * @param then runs after that, unless {@link #forget} came first, which waits for it; also runs
+   *     once no task gets memory any more
    */
   synchronized void takeLater(IscsiTask task, int bytes, Runnable then) {
     if (closed) {

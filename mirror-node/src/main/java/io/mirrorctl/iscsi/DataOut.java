@@ -27,7 +27,7 @@ final class DataOut {
   /**
    * A sequence that comes unasked.
    *
-   * @param at the first byte, behind the immediate data
+   * @param at the first byte, after the immediate data
    * @param end all that may come unasked
    */
   static DataOut unasked(int at, int end) {

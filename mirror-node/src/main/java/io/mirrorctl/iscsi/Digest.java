@@ -4,7 +4,7 @@ import java.nio.ByteBuffer;
 import java.util.zip.CRC32C;
 
 /**
- * The checksum behind a header, which covers its additional segments, and behind data, which covers
+ * The checksum after a header, which covers its additional segments, and after data, which covers
  * the padding.
  *
  * <p>Threading: one thread.

@@ -327,7 +327,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     server.targets().refused(initiator, peer, answer.reason());
     if (answer.status() == LoginStatus.AUTHENTICATION_FAILED) {
       if (!moveTo(server.penalties())) {
-        return; // closed, as others fail at this moment who must not learn faster for that
+        return; // closed: other logins are failing now, which must not make guessing faster
       }
       server.env().sleep(PENALTY);
     }

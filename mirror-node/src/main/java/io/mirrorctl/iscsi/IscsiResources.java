@@ -14,7 +14,7 @@ import io.mirrorctl.net.Quota;
  * @param unasked memory for data that comes with commands
  * @param logins unfinished ones
  * @param places for sessions with a target
- * @param discoveries places for others: whoever connects may have one
+ * @param discoveries places for other sessions: any initiator that connects may have one
  * @param penalties initiators that wait as they gave a wrong secret
  */
 record IscsiResources(

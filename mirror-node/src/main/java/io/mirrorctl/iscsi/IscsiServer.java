@@ -59,8 +59,8 @@ public final class IscsiServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @param listens told where, with the ports that the system has chosen, before the first
-   *     initiator is let in
+   * @param listens called with the addresses, including the ports that the system has chosen,
+   *     before the first initiator is let in
    * @throws IOException if an address cannot be listened on; then nothing was started
    */
   public static IscsiServer start(

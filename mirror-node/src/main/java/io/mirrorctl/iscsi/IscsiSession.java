@@ -23,7 +23,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A session behind its login: what an initiator wants, and what that does to logical units. How
+ * A session after its login: what an initiator wants, and what that does to logical units. How
  * messages come, run and leave is the {@link Exchange}'s business.
  *
  * <p>Threading: {@link #serve} is called once and returns when its thread is not needed any more,
@@ -38,10 +38,10 @@ final class IscsiSession
   /** Each command needs two at a time at most. */
   private static final int MOST_NOTICES = 4 * CommandWindow.SIZE;
 
-  /** Who logs in again waits so long at most until what a session held is free at all heads. */
+  /** The longest that a new login waits until what the old session held is free at all heads. */
   private static final Duration FREEING = Duration.ofSeconds(1);
 
-  /** What becomes of a session, for whoever began it. */
+  /** What becomes of a session, reported to the code that began it. */
   interface Fate {
     /** The session is about to end, and not by a logout. */
     void lost(String why);
@@ -80,14 +80,14 @@ final class IscsiSession
 
   private volatile long lastLun;
 
-  /** Open once the initiator was told of the end, or cannot be. */
+  /** Open once the initiator was notified of the end, or cannot be. */
   private final CountDownLatch goodbye = new CountDownLatch(1);
 
   /** The initiator or this server wants the end; else the session is lost. */
   private volatile boolean endWanted;
 
   /**
-   * Begins, behind the answer that ends the login.
+   * Begins after the answer that ends the login.
    *
    * @param peer for people
    * @param pdu reads on where the login has ended
@@ -155,13 +155,13 @@ final class IscsiSession
     return exchange.awaitAnswered(nanos);
   }
 
-  /** Tells the initiator that the session is about to end. */
+  /** Notifies the initiator that the session is about to end. */
   void sayGoodbye() {
     endWanted = true;
     tell(new Message.Event(Message.Event.SESSION_DROPPED));
   }
 
-  /** Waits until the initiator has been told; returns early if the time is over. */
+  /** Waits until the initiator has been notified; returns early on timeout. */
   void awaitGoodbye(long nanos) throws InterruptedException {
     boolean _ = goodbye.await(nanos, TimeUnit.NANOSECONDS);
   }
@@ -222,7 +222,7 @@ final class IscsiSession
     return patience;
   }
 
-  /** Tells something that is not counted as an answer is; ends the session if too much waits. */
+  /** Sends a notice, which is not counted like an answer; ends the session if too much waits. */
   void tell(Message.Notice notice) {
     if (notices.incrementAndGet() > MOST_NOTICES) {
       exchange.cut("closed, the initiator does not take what it is asked for", Level.WARNING);
@@ -248,7 +248,7 @@ final class IscsiSession
   void end(IscsiTask task, ScsiStatus status) {
     if (leaves(task)) {
       task.refuse(status);
-      task.release(); // now, as the end of the session may drop what is told
+      task.release(); // now, as the end of the session may drop queued messages
       exchange.tell(task);
     }
   }

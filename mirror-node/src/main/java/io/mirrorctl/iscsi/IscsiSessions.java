@@ -8,7 +8,8 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * Who is logged in where: one session between an initiator port and a portal group of a target.
+ * Which initiator is logged in where: one session between an initiator port and a portal group of a
+ * target.
  *
  * <p>Threading: safe from any thread.
  */
@@ -23,7 +24,7 @@ final class IscsiSessions {
 
   private final AtomicInteger count = new AtomicInteger();
 
-  /** Between whom a session is. */
+  /** The two ends of a session. */
   record Ends(InitiatorPort initiator, String target, int group) {}
 
   IscsiSessions(Ticker ticker) {

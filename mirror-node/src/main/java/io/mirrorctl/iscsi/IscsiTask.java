@@ -86,7 +86,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   private @Nullable ScsiResult result;
 
-  /** What a piece has ended with behind which others follow. */
+  /** The result of a piece that is not the last. */
   private @Nullable ScsiResult part;
 
   /** What follows it. */
@@ -355,7 +355,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /**
    * Does it, or a piece of it, as long as that takes; it has not ended if it may not begin now.
    *
-   * @return whether {@link #goOn} is to follow, behind the data of the piece
+   * @return whether {@link #goOn} is to follow, after the data of the piece
    */
   boolean execute() {
     begun = false;

@@ -34,8 +34,8 @@ import org.jspecify.annotations.Nullable;
  * refuses, or carries what was {@link Agreed}.
  *
  * <p>Contract: an initiator gets to a target only if that is offered to it, and after it has proved
- * who it is if the offer wants that. Memory is bounded by {@link TextInput#MOST_BYTES}, time by
- * whoever closes the connection.
+ * its identity if the offer requires that. Memory is bounded by {@link TextInput#MOST_BYTES}, time
+ * by the code that closes the connection.
  *
  * <p>A session has one connection. So a request for one more is refused with {@link
  * LoginStatus#NO_SUCH_SESSION}.
@@ -47,7 +47,7 @@ final class Login {
   private static final int OPERATIONAL = 1;
   private static final int FULL_FEATURE = 3;
 
-  /** Keys that say who is here; some initiators say it again in the next stage. */
+  /** Keys that identify the session; some initiators repeat them in the next stage. */
   private static final Set<String> NAMES =
       Set.of("InitiatorName", "InitiatorAlias", "TargetName", "SessionType");
 
@@ -71,7 +71,7 @@ final class Login {
   private @Nullable Peer peer;
 
   /**
-   * Who wants to come in.
+   * The initiator that wants to log in.
    *
    * @param offer what it logs in to; empty for discovery
    */

@@ -14,7 +14,7 @@ import java.util.Optional;
 record LoginAnswer(
     int flags, LoginStatus status, ByteBuffer text, Optional<Agreed> agreed, String reason) {
 
-  /** Ends the login; the connection closes behind it. */
+  /** Ends the login; the connection closes after this answer. */
   static LoginAnswer refused(LoginStatus status, String reason) {
     return new LoginAnswer(0, status, ByteBuffer.allocate(0), Optional.empty(), reason);
   }

@@ -43,7 +43,7 @@ final class LoginResponses {
         pdu.flags(), pdu.u8(VERSION_MIN), isid, pdu.u16(SESSION), pdu.u16(CONNECTION), pdu.data());
   }
 
-  /** Number of the first command behind the login. */
+  /** Number of the first command after the login. */
   int command() {
     return command;
   }

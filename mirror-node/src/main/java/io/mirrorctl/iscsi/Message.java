@@ -67,7 +67,7 @@ sealed interface Message permits IscsiTask, TaskManagement, Message.Answer, Mess
   /** Asks whether the initiator still uses the connection. */
   record Ping(long lun) implements Notice {}
 
-  /** Tells of something that happens to the session. */
+  /** Reports something that happens to the session. */
   record Event(int code) implements Notice {
     /** The session ends, with all its connections. */
     static final int SESSION_DROPPED = 3;

@@ -278,7 +278,7 @@ final class MessageReader {
     }
     IscsiTask next = proceed(task);
     if (next != null) {
-      proven.add(next); // behind those that waited for this
+      proven.add(next); // after the tasks that waited for this
     }
     return proven.poll();
   }

@@ -6,7 +6,7 @@ import java.time.Instant;
 /**
  * A session, as operators see it.
  *
- * @param initiator who has logged in
+ * @param initiator the port that has logged in
  * @param peer the address that it came from
  * @param since when the login ended
  * @param commands that were taken

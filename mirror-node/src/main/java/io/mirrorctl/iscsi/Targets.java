@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What the portals of a node offer, and to whom.
+ * What the portals of a node offer, and to which initiators.
  *
  * <p>Threading: safe from any thread; asked at every login, so changes count for those that follow.
  */
@@ -33,14 +33,14 @@ public interface Targets {
    *
    * @param group tag of the portal group by which the initiator has come
    * @param portals where it can be reached, on all nodes that serve it
-   * @param chap how both prove who they are; empty if the name is enough
+   * @param chap how both sides authenticate; empty if the name is enough
    */
   record Offer(String target, int group, List<PortalAddress> portals, Optional<Chap> chap) {}
 
   /**
    * One place of a target.
    *
-   * @param address as discovery tells it: {@code host:port}, {@code [ipv6]:port}; a host that is
+   * @param address as discovery reports it: {@code host:port}, {@code [ipv6]:port}; a host that is
    *     left out is the one that the initiator has reached
    * @param group target portal group tag, 1 or more
    */
@@ -81,7 +81,7 @@ public interface Targets {
   Nexus connect(String target, InitiatorPort initiator, int group, Runnable end) throws Unavailable;
 
   /**
-   * A login was refused; told for people, who may have forgotten to allow it.
+   * A login was refused; reported because operators may have forgotten to allow it.
    *
    * @param initiator the name it gave
    * @param peer the address that it came from
@@ -90,7 +90,7 @@ public interface Targets {
   default void refused(String initiator, String peer, String why) {}
 
   /**
-   * A session has ended, and not by a logout; told for people.
+   * A session has ended, and not by a logout; reported for operators.
    *
    * @param why as in "the connection was reset"
    */

@@ -93,8 +93,8 @@ final class TextRequests {
   }
 
   /**
-   * Tells what targets there are: all, or one, in a session for discovery, the session's own in any
-   * other, to which an empty name means that too.
+   * Lists targets: all, or one, in a discovery session. Any other session gets only its own target,
+   * which an empty name also selects.
    */
   private void sendTargets(String which) {
     boolean all = which.equals("All");
@@ -120,7 +120,7 @@ final class TextRequests {
     if (!portal.address().startsWith(":")) {
       return portal.address();
     }
-    // behind a percent sign is the name of our interface, which means nothing to others
+    // after a percent sign is the name of our interface, which means nothing to others
     String host = InetAddresses.toUriString(reached.getAddress()).replaceFirst("%[^]]*", "");
     return host + portal.address();
   }

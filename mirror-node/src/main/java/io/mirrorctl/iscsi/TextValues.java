@@ -12,7 +12,7 @@ import java.util.OptionalInt;
 final class TextValues {
   private TextValues() {}
 
-  /** A number, decimal or in hex behind 0x; empty if it is none of this range. */
+  /** A number, decimal or in hex after 0x; empty if it is none of this range. */
   static OptionalInt number(String text, int least, int most) {
     boolean hex = isHex(text);
     String digits = hex ? text.substring(2) : text;
@@ -23,7 +23,7 @@ final class TextValues {
     return number >= least && number <= most ? OptionalInt.of((int) number) : OptionalInt.empty();
   }
 
-  /** Bytes, in hex behind 0x or in base64 behind 0b. */
+  /** Bytes, in hex after 0x or in base64 after 0b. */
   static Optional<byte[]> bytes(String text) {
     try {
       if (isHex(text)) {

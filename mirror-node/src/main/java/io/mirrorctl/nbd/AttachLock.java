@@ -9,7 +9,7 @@ import java.util.function.Predicate;
 
 /**
  * Lets one attached client at a time have an array, on whichever node it comes to, and remembers
- * who was the last: a client that returns after another one has written counts on old data.
+ * the last client: a client that returns after another one has written counts on old data.
  *
  * <p>Threading: one call at a time.
  */
@@ -30,7 +30,7 @@ public interface AttachLock {
   }
 
   /**
-   * Who had an array last, and whether he may come back.
+   * The client that had an array last, and whether it may come back.
    *
    * @param number above 0 until the host has detached the array; another one at each admission
    */
@@ -40,7 +40,7 @@ public interface AttachLock {
     /** Nobody had it. */
     public static final Claim NONE = new Claim(new Client(NOBODY, ""), 0);
 
-    /** It is known elsewhere who had it: whoever returns may have missed others. */
+    /** The last holder is recorded elsewhere: a client that returns may have missed others. */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
     boolean isOfNobody() {
@@ -57,7 +57,7 @@ public interface AttachLock {
       return number > 0;
     }
 
-    /** That of a client who is let in now. */
+    /** The claim of a client that is let in now. */
     public Claim next(Client client) {
       return new Claim(client, Math.abs(number) + 1);
     }
@@ -71,7 +71,7 @@ public interface AttachLock {
      * Why a client cannot have the array now that its holder has no connection; empty if it can.
      *
      * @param returns whether the client has written before, and counts on that
-     * @param standing tells why a claim still keeps other hosts out, or that it does not
+     * @param standing returns why a claim still keeps other hosts out, or that it does not
      */
     public Optional<String> obstacle(
         Client client, boolean returns, Function<Claim, Optional<String>> standing) {
@@ -96,7 +96,7 @@ public interface AttachLock {
    *
    * @param returns whether the client has written before, and counts on that
    * @param patience how long to wait for another client, or for its node to die
-   * @param standing tells why the claim of a host without a connection still keeps others out, or
+   * @param standing returns why the claim of a host without a connection still keeps others out, or
    *     that it does not
    * @param wanted runs while another node waits for it, until it is released: again and again, on a
    *     thread that it may keep
@@ -117,23 +117,24 @@ public interface AttachLock {
    */
   void release(boolean detached);
 
-  /** Who had it last; at any time. */
+  /** The last holder's claim; may be called at any time. */
   Claim last() throws IOException;
 
   /**
-   * For a device that only this process uses; forgets with it who was the last. Another node that
-   * gets the device later does not know that either, so it has to be detached before.
+   * For a device that only this process uses; the last client is forgotten when the process ends.
+   * Another node that gets the device later does not know that client either, so the device has to
+   * be detached first.
    */
   static AttachLock ofThisProcess() {
     return ofThisProcess(Claim.NONE, _ -> true);
   }
 
   /**
-   * The same, which can be told who was the last.
+   * The same, but the caller can supply the last claim.
    *
    * @param before the claim that stood last
-   * @param keep told each new one: before its client is let in, and when it is released; false if
-   *     it will be forgotten, and then no other client than the last is let in
+   * @param keep called with each new claim: before its client is let in, and when it is released;
+   *     returns false if the claim will be forgotten, and then only the last client is let in
    */
   static AttachLock ofThisProcess(Claim before, Predicate<Claim> keep) {
     return new AttachLock() {

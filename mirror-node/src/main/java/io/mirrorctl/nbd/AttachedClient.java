@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
 final class AttachedClient {
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** Who wants an array asks again after a while. */
+  /** A client that wants an array asks again after a while. */
   private static final long ASK_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final AttachLock shared;
@@ -47,7 +47,7 @@ final class AttachedClient {
   @GuardedBy("lock")
   private boolean detached;
 
-  /** Used by who is {@link #taking}. */
+  /** Used by the thread that is {@link #taking}. */
   private final KeptPlace place = new KeptPlace();
 
   /** Threads in {@link #endSilent}. */
@@ -115,7 +115,9 @@ final class AttachedClient {
     return obstacle.orElse(null);
   }
 
-  /** Who it is, also between two connections; empty if the last one has detached the array. */
+  /**
+   * The client's name, also between two connections; empty if the last one has detached the array.
+   */
   Optional<String> name() throws IOException {
     lock.lock();
     try {

@@ -90,7 +90,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private List<NbdRequest> orphans = List.of();
 
   /**
-   * @param whenEnded told once by the reading thread, as its last act
+   * @param whenEnded called once by the reading thread, as its last act
    */
   ClientConnection(
       ClientSocket socket,
@@ -221,7 +221,7 @@ final class ClientConnection implements ReplyReader.Requests {
   // ---- sending -----------------------------------------------------------------------------
 
   private void send(int rounds) {
-    // whoever finds the lock taken may leave: its holder looks again after letting go of it
+    // a thread that finds the lock taken may leave: the holder checks again after unlocking
     while (!blocked && reason.get() == null && requests.anyToSend() && sendLock.tryLock()) {
       try {
         if (!blocked) {

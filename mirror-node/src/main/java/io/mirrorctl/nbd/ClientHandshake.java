@@ -20,11 +20,11 @@ import javax.net.ssl.SSLException;
 /**
  * The client's side of fixed newstyle negotiation, up to the transmission phase.
  *
- * <p>Asks for TLS (if the URI wants it, then nothing else goes before it), structured replies, says
- * who it is (a node of a cluster on a disk it shares, or who has the disk for himself), asks for
- * {@code base:allocation}, and the export with its block sizes; falls back to EXPORT_NAME with
- * servers that do not know GO. Nothing a server sends makes this allocate, loop or wait without
- * limit.
+ * <p>Asks for TLS (if the URI wants it, then nothing else goes before it), structured replies,
+ * identifies itself (as a node of a cluster on a disk it shares, or as the disk's exclusive user),
+ * asks for {@code base:allocation}, and the export with its block sizes; falls back to EXPORT_NAME
+ * with servers that do not know GO. Nothing a server sends makes this allocate, loop or wait
+ * without limit.
  */
 final class ClientHandshake {
   /** No reply to an option of ours is longer: texts end at 4096 bytes. */
@@ -42,7 +42,7 @@ final class ClientHandshake {
   private boolean showsCertificate;
   private Optional<UUID> storage = Optional.empty();
 
-  /** Whether this is a disk server, which has taken note of who we are. */
+  /** Whether this is a disk server, which has recorded our identity. */
   private boolean known;
 
   private boolean endsSessions;
@@ -56,10 +56,10 @@ final class ClientHandshake {
   /**
    * Negotiates on a fresh connection.
    *
-   * @param self who we are
+   * @param self our identity
    * @param session of the device that this connection is for
-   * @param owed whom the server has to refuse before it lets such a node have the export, by number
-   *     with the last incarnation that is meant
+   * @param owed the nodes that the server has to refuse before it lets such a node have the export,
+   *     by number with the last incarnation that is meant
    * @throws ProtocolViolation if the server does not keep to the protocol
    * @throws DeviceException if it refuses, or does not answer before the deadline
    */
@@ -93,10 +93,10 @@ final class ClientHandshake {
   }
 
   /**
-   * Negotiates as somebody who only reads: a disk server then keeps nothing of the visit.
+   * Negotiates as a read-only client: a disk server then keeps nothing of the visit.
    *
-   * @param insists whether to look also where nobody asks who clients are
-   * @return empty if nobody does, and the client has gone without the export
+   * @param insists whether to look also if the server does not identify clients
+   * @return empty if it does not, and the client has gone without the export
    */
   static Optional<ServerExport> look(
       ClientSocket socket,
@@ -128,7 +128,7 @@ final class ClientHandshake {
   }
 
   /**
-   * Tells a server to refuse nodes.
+   * Instructs a server to refuse nodes.
    *
    * @param storage what it has to have, so that it is the right server
    * @return false if the server cannot do that at all
@@ -174,7 +174,7 @@ final class ClientHandshake {
     }
   }
 
-  /** Says who wants the disk for himself; other servers than those of disks do not care. */
+  /** Names the client that wants the disk for itself; only disk servers care. */
   private void claim(DiskClient.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;
     sendOption(Nbd.OPT_CLAIM, client(self.id(), writes, self.name()));
@@ -198,7 +198,7 @@ final class ClientHandshake {
     }
   }
 
-  /** Says who wants to be the only one that has the array attached. */
+  /** Names the client that wants to be the only one that has the array attached. */
   private void attach(DiskClient.Attached self) throws IOException {
     sendOption(Nbd.OPT_ATTACH, client(self.id(), self.returns() ? 2 : 1, self.name()));
     Reply reply = reply(Nbd.OPT_ATTACH);
@@ -225,7 +225,7 @@ final class ClientHandshake {
         .array();
   }
 
-  /** Says who we are; empty if the server does not want to know. */
+  /** Identifies this node; empty if the server does not want to know. */
   private Optional<UUID> identify(NodeIdentity node) throws IOException {
     sendOption(Nbd.OPT_IDENTIFY, bytes(List.of(node)));
     Reply reply = reply(Nbd.OPT_IDENTIFY);
@@ -302,7 +302,7 @@ final class ClientHandshake {
     }
     reply.mustBeAck();
     if (in.hasRemaining()) {
-      // whoever sits between could otherwise put words into the server's mouth
+      // a man in the middle could otherwise forge replies from the server
       throw new ProtocolViolation("plain bytes follow its consent to TLS");
     }
     try {

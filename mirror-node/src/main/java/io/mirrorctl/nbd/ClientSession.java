@@ -124,8 +124,8 @@ final class ClientSession {
   /**
    * Connects to look what is there, as {@link ClientHandshake#look}; only for {@link #check}.
    *
-   * @param insists whether to look also where nobody asks who clients are
-   * @return empty if nobody does
+   * @param insists whether to look also if the server does not identify clients
+   * @return empty if it does not
    */
   static Optional<ClientSession> look(Setup setup, boolean insists, Deadline deadline)
       throws IOException {

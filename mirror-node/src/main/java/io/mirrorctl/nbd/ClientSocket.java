@@ -97,7 +97,7 @@ final class ClientSocket implements Closeable {
       throws IOException {
     IOException first = null;
     for (int i = 0; i < addresses.length; i++) {
-      // an address that swallows packets must not use up the time of those behind it
+      // an address that swallows packets must not use up the time of those after it
       var share =
           new Deadline(
               deadline.ticker(),

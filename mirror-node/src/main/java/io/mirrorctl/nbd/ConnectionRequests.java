@@ -112,7 +112,7 @@ final class ConnectionRequests {
    * Moves the next request from those to be sent to those to be answered; null if there is none, or
    * enough are under way. {@link #tellForbidden} must follow.
    *
-   * @param stream told before an answer could be taken for one to this request
+   * @param stream notified before an answer could be taken for one to this request
    */
   RequestStream.Outgoing next(RequestStream stream, UnflushedWrites unflushed) {
     lock.lock();
@@ -143,7 +143,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** To be called without a lock, as who hears of the end of a request may want others. */
+  /** To be called without a lock, as the callback of an ended request may take other locks. */
   void tellForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
       next.withdrawn();

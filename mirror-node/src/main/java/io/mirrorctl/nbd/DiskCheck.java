@@ -36,7 +36,7 @@ final class DiskCheck {
    * server, by which it keeps the disk's own users out. Where no such marks are kept nothing is
    * asked here: {@link #check} does that.
    *
-   * @throws IOException if another disk is there, or nobody can tell
+   * @throws IOException if another disk is there, or that cannot be determined
    */
   void look(Deadline deadline) throws IOException {
     Admission by = admission;

@@ -2,10 +2,10 @@ package io.mirrorctl.nbd;
 
 import java.util.UUID;
 
-/** Who a client of a disk server is, as far as it says so. */
+/** The identity of a disk server's client, as far as the client states it. */
 sealed interface DiskClient {
 
-  /** Somebody who says nothing, as any NBD client may. */
+  /** A client that does not identify itself, as any NBD client may. */
   record Unknown() implements DiskClient {
     @Override
     public String toString() {
@@ -22,7 +22,7 @@ sealed interface DiskClient {
   }
 
   /**
-   * Somebody who wants the disk for himself, or only to read it.
+   * A client that wants the disk for itself, or only to read it.
    *
    * @param id the same on all of its connections, and nobody else's
    * @param writes whether it will write

@@ -6,8 +6,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Who has the disk of a disk server open. Those who write are nodes of one cluster, or one client:
- * who is neither finds those who are there in its way.
+ * The clients that have a disk server's disk open. The writers are nodes of one cluster, or one
+ * client: they block any other writer.
  *
  * <p>Threading: none of its own.
  *
@@ -16,12 +16,12 @@ import java.util.Optional;
 final class DiskUsers<S> {
   private final Map<S, User> users = new LinkedHashMap<>();
 
-  /** Who was let in last of those who write, also if it has gone. */
+  /** The writer that was let in last, even if it has gone. */
   private Optional<DiskClient> lastWriter = Optional.empty();
 
   private record User(DiskClient client, boolean writes) {}
 
-  /** A connection and the one behind it. */
+  /** A connection and its client. */
   record Present<S>(S connection, DiskClient client) {}
 
   /**
@@ -45,7 +45,7 @@ final class DiskUsers<S> {
         .toList();
   }
 
-  /** Those beside whom a client must not write. */
+  /** The users that keep a client from writing. */
   List<Present<S>> inTheWayOf(DiskClient client) {
     return all().stream()
         .filter(user -> users.get(user.connection()).writes)
@@ -54,8 +54,8 @@ final class DiskUsers<S> {
   }
 
   /**
-   * Who may have changed the disk since a client had it that comes back. What that one knows of the
-   * disk is old then, and it must not write by it.
+   * The writer that may have changed the disk since a returning client had it. What the returning
+   * client knows of the disk is then stale, and it must not base writes on that.
    */
   Optional<DiskClient> successorOf(DiskClient client) {
     boolean returns = client instanceof DiskClient.Single single && single.returns();

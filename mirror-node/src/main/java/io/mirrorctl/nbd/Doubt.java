@@ -44,8 +44,8 @@ final class Doubt {
   /**
    * Whether there is doubt now.
    *
-   * @param closed the device is: only who has a connection of its own asks then, so the server
-   *     answers from now on
+   * @param closed whether the device is closed: then only a caller with its own connection asks, so
+   *     the server answers from now on
    */
   boolean exists(boolean closed) {
     if (exists && closed && answersSince.isEmpty()) {

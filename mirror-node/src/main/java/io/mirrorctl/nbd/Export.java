@@ -78,7 +78,7 @@ final class Export {
     return device;
   }
 
-  /** Who has it attached. */
+  /** The client that has the export attached. */
   AttachedClient attached() {
     return attached;
   }
@@ -93,7 +93,7 @@ final class Export {
   }
 
   /**
-   * What clients are told the device can do.
+   * The device's capabilities, as advertised to clients.
    *
    * @param structured whether the client takes structured replies
    * @param readsOnly whether this client may only read
@@ -161,7 +161,7 @@ final class Export {
   }
 
   /**
-   * The sizes clients are told.
+   * The sizes advertised to clients.
    *
    * @param maxRequest bytes; longer requests than the device takes are served in pieces
    */
@@ -180,7 +180,7 @@ final class Export {
     String obstacle = null;
     for (Session session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
-        continue; // somebody else, who sends his own requests again and no others
+        continue; // another client, which resends only its own requests
       }
       if (candidate.replaces(session)) {
         session.cut("closed, its client has come back by another connection", Level.INFO);

@@ -14,7 +14,7 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * Has a server told which dead nodes it must refuse, at once or before it gets another request.
+ * Notifies a server which dead nodes it must refuse, at once or before it gets another request.
  *
  * <p>Threading: any thread.
  */
@@ -27,7 +27,7 @@ final class FenceCalls {
 
   /**
    * @param storage what the server of the last session had, which was the right one
-   * @param breakOff ends the present session: the next one tells the server before it takes a
+   * @param breakOff ends the present session: the next one notifies the server before it takes a
    *     request
    */
   FenceCalls(

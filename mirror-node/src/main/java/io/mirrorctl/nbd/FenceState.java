@@ -14,8 +14,9 @@ import java.util.TreeMap;
 import java.util.UUID;
 
 /**
- * The file in which a disk server keeps whom it has fenced: docs/reference/formats.md. Written as a
- * whole under another name and then renamed, so that it is either the old one or the new one.
+ * The file in which a disk server records the nodes it has fenced: docs/reference/formats.md.
+ * Written as a whole under another name and then renamed, so that it is either the old one or the
+ * new one.
  *
  * <p>Threading: one thread at a time.
  */

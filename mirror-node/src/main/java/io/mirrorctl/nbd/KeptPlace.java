@@ -20,7 +20,7 @@ final class KeptPlace {
   private static final long KEPT_NANOS = TimeUnit.SECONDS.toNanos(60);
   private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** People are told in so many seconds, so that what waits does not say it each time. */
+  /** Messages give the time in steps of this many seconds, so a waiter does not report each try. */
   private static final long TOLD = 10;
 
   @GuardedBy("this")

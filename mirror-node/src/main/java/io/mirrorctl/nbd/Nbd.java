@@ -60,7 +60,7 @@ final class Nbd {
   /** magic 4, flags 2, type 2, cookie 8, offset 8, length 8. */
   static final int EXTENDED_REPLY_BYTES = 32;
 
-  /** The reserved zeroes behind the answer to {@link #OPT_EXPORT_NAME} without NO_ZEROES. */
+  /** The reserved zeroes after the answer to {@link #OPT_EXPORT_NAME} without NO_ZEROES. */
   static final int EXPORT_NAME_PADDING = 124;
 
   // ---- handshake flags (16 bits, server) and client flags (32 bits) ------------------------
@@ -100,13 +100,13 @@ final class Nbd {
   static final int OPT_EXTENDED_HEADERS = 11;
 
   /**
-   * Ours, above all that are assigned: who the client is. The data is a {@link NodeIdentity}; a
+   * Ours, above all that are assigned: the client's identity. The data is a {@link NodeIdentity}; a
    * server that knows it answers {@link #REP_STORAGE} and an acknowledgement.
    */
   static final int OPT_IDENTIFY = 0x4d52_0001;
 
   /**
-   * Ours: refuse these {@link NodeIdentity nodes} from now on. Only behind {@link #OPT_IDENTIFY}.
+   * Ours: refuse these {@link NodeIdentity nodes} from now on. Only after {@link #OPT_IDENTIFY}.
    */
   static final int OPT_FENCE = 0x4d52_0002;
 
@@ -125,7 +125,7 @@ final class Nbd {
 
   /**
    * Ours: a connection belongs to this {@link SessionId session} of its client's device, and the
-   * earlier ones are over. Only behind {@link #OPT_IDENTIFY} or {@link #OPT_CLAIM}.
+   * earlier ones are over. Only after {@link #OPT_IDENTIFY} or {@link #OPT_CLAIM}.
    */
   static final int OPT_SESSION = 0x4d52_0005;
 

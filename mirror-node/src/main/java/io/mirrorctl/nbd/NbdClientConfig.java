@@ -19,9 +19,9 @@ import java.util.Optional;
  * @param connections how many connections to use at most; more than one only where the server says
  *     that a flush on one covers all (CAN_MULTI_CONN)
  * @param node which node of a cluster this is, for a device that it shares with others: then a loss
- *     is told at every break of a connection, as others may have written too, unless the server is
- *     known to have lost nothing
- * @param user what disk servers are told about who this is, for people, if it is no node: they keep
+ *     is reported at every break of a connection, as others may have written too, unless the server
+ *     is known to have lost nothing
+ * @param user the human-readable name sent to disk servers, if this client is not a node: they keep
  *     others from writing meanwhile; empty: nothing, as any NBD client
  */
 public record NbdClientConfig(
@@ -107,7 +107,7 @@ public record NbdClientConfig(
         user);
   }
 
-  /** As a client that says who it is, and has the disk for itself if it writes. */
+  /** As a client that identifies itself, and has the disk for itself if it writes. */
   public NbdClientConfig as(String newUser) {
     return new NbdClientConfig(
         tls, connectTimeout, requestTimeout, retryLimit, readOnly, connections, node, newUser);

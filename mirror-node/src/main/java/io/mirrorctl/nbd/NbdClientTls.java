@@ -19,8 +19,8 @@ import javax.net.ssl.SSLException;
 import javax.net.ssl.TrustManager;
 
 /**
- * Whom a client trusts over TLS and who it says it is. The files are PEM and are read anew for each
- * connection, so renewed certificates are taken up by the next one.
+ * Which servers a client trusts over TLS, and how it identifies itself. The files are PEM and are
+ * read anew for each connection, so renewed certificates are taken up by the next one.
  *
  * @param authorities certificates of the authorities that may sign the server's; without it those
  *     of the Java runtime

@@ -66,10 +66,11 @@ public final class NbdExports {
   }
 
   /**
-   * Says whether clients of an export may write, as far as its device takes that. They are told so
+   * Says whether clients of an export may write, as far as its device takes that. They learn this
    * when they connect.
    *
-   * @return who is connected and may write though nobody is to; nothing has changed then
+   * @return the connected clients that may write although writes are to be refused; nothing has
+   *     changed then
    */
   public List<String> allowWrites(String name, boolean allowed) {
     Export export = byName.get(name);
@@ -79,7 +80,7 @@ public final class NbdExports {
   /**
    * Lets clients that connect from now on only read, until {@link #allowWrites}.
    *
-   * @return who is connected and goes on writing
+   * @return the connected clients that continue to write
    */
   public List<String> admitOnlyReaders(String name) {
     Export export = byName.get(name);
@@ -87,8 +88,8 @@ public final class NbdExports {
   }
 
   /**
-   * Has those forgotten that have just left an export, for whom something may be refused else. Does
-   * not wait longer than a second for one that is busy.
+   * Waits until clients that have just left an export are forgotten, as they could otherwise cause
+   * a refusal. Does not wait longer than a second for one that is busy.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);

@@ -18,8 +18,8 @@ import java.util.function.Predicate;
  * One request from the call that made it to its end, over as many connections as that takes.
  *
  * <p>Threading: made by the calling thread, which awaits it, or has a {@link Transfer} that hears
- * of its end. In between it is owned by whoever has it in hand: the connection it was submitted to,
- * or the {@link ServerLink} between two connections. The caller's buffer is used directly, and by
+ * of its end. In between it is owned by its current holder: the connection it was submitted to, or
+ * the {@link ServerLink} between two connections. The caller's buffer is used directly, and by
  * nobody any more after the end.
  */
 final class NbdRequest {
@@ -56,7 +56,7 @@ final class NbdRequest {
   /** Hears of the end; null if the caller awaits it. */
   private final Transfer transfer;
 
-  /** The name of the device, for what a transfer is told. */
+  /** The name of the device, for what is reported to a transfer. */
   private final String device;
 
   // the attempt on the present connection

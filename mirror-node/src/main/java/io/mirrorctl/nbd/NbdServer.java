@@ -36,7 +36,7 @@ import java.util.concurrent.RejectedExecutionException;
 public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
-  /** Clients beyond the limit that are told so at the same time; others are just closed. */
+  /** Clients beyond the limit that get an explicit refusal at one time; others are just closed. */
   private static final int MOST_TURNED_AWAY = 16;
 
   private final Resources server;
@@ -73,7 +73,7 @@ public final class NbdServer implements Closeable {
   /**
    * As {@link #start(NbdServerConfig, NbdExports, Env)}.
    *
-   * @param fences says who may use the one export there is; else everybody may
+   * @param fences decides which clients may use the only export; without it, all may
    */
   public static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env)

@@ -14,7 +14,7 @@ import java.util.List;
  * @param addresses where it listens
  * @param allowed from where clients may connect over TCP; from everywhere if empty
  * @param tls whether and how it encrypts
- * @param connections how many there may be at a time; more are told so and closed
+ * @param connections how many there may be at a time; more get a refusal and are closed
  * @param requestsPerConnection requests read and not answered; a client that sends more waits. Also
  *     the threads that one connection may use
  * @param threads how many all connections together may use beyond one each

@@ -26,7 +26,7 @@ public record NbdTls(
     OFF,
     /** Either; someone between client and server can make them use plain text. */
     ALLOW,
-    /** Only TLS; nothing is told to a client before. */
+    /** Only TLS; nothing is disclosed to a client before TLS starts. */
     REQUIRE
   }
 

@@ -8,7 +8,7 @@ import java.util.Optional;
  * @param export which one is served
  * @param rules for requests
  * @param headers of requests and replies
- * @param client who the client is, as far as it has said so to a disk server
+ * @param client the client's identity, as far as it has stated that to a disk server
  * @param session of the client's device, if it has said that too
  */
 record Negotiated(

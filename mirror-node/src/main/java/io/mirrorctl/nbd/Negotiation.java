@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * The fixed newstyle handshake, up to the moment where the first request may come.
  *
- * <p>Threading: one thread. Time limits are kept by whoever closes the socket under it.
+ * <p>Threading: one thread. Time limits are enforced from outside, by closing the socket.
  */
 final class Negotiation {
   /** Of base:allocation, the only context there is. */
@@ -48,7 +48,7 @@ final class Negotiation {
         throws InterruptedException;
 
     /**
-     * Between two options of a client, who may be a person that types them.
+     * Between two options of a client, which a person may be typing.
      *
      * @param over whether the next one has begun
      */
@@ -225,7 +225,7 @@ final class Negotiation {
       return answer(replies.error(Nbd.REP_ERR_POLICY, "this server has no TLS"));
     }
     if (input.buffered() > 0) {
-      // whoever sent it may be someone between us and the client, and it must not count as secret
+      // it may come from a man in the middle, and must not count as secret
       throw new ProtocolViolation("plain text behind the request for TLS");
     }
     answer(replies.ack());
@@ -258,7 +258,7 @@ final class Negotiation {
     if (wanted.contains(Nbd.INFO_DESCRIPTION) && !export.description().isEmpty()) {
       replies.text(Nbd.INFO_DESCRIPTION, export.description());
     }
-    // told also to clients that do not ask: they may know the size from elsewhere, as nbd-client
+    // sent also to clients that do not ask: they may know the size from elsewhere, as nbd-client
     // does
     replies.blockSizes(export.advertisedSizes(server.config().maxRequestBytes()));
     Negotiated agreed = agreed(export, name, option == Nbd.OPT_GO);

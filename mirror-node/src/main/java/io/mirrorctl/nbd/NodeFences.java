@@ -24,15 +24,16 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Who may use the disk of a disk server (docs/protocols/fencing.md): nodes of one cluster at a
- * time, none of them once it is fenced, or one client that is no node; and others that only read.
+ * Which clients may use the disk of a disk server (docs/protocols/fencing.md): nodes of one cluster
+ * at a time, none of them once it is fenced, or one client that is no node; and others that only
+ * read.
  *
  * <p>A node that comes in a new life is fenced in all earlier ones by that. Nothing is answered
  * before it is durable, and before the victim's last request has returned from the disk.
  *
  * <p>Not covered: a state file that is removed or restored from a backup; what the disk does late
  * by itself, for instance because it is remote again; a client that returns after another one has
- * written, if it does not say who it is, or the server was restarted since.
+ * written, if it does not identify itself, or the server was restarted since.
  *
  * <p>Threading: safe from any thread; {@link #identify}, {@link #fence}, {@link #isReadOnlyFor} and
  * {@link #admit} block.
@@ -104,12 +105,12 @@ public final class NodeFences {
     return new NodeFences(state, state.read(), storage, anonymousWriters, ticker, limit);
   }
 
-  /** Tells clients whether what they wrote is still there: see {@link #load}. */
+  /** Shows clients whether what they wrote is still there: see {@link #load}. */
   UUID storage() {
     return storage;
   }
 
-  /** A client was told no. */
+  /** A client was refused. */
   static final class RefusedException extends Exception {
     private static final long serialVersionUID = 1L;
 
@@ -119,7 +120,7 @@ public final class NodeFences {
   }
 
   /**
-   * A client says which node it is. Earlier lives of it are over, unless somebody who is no node
+   * A client says which node it is. Its earlier lives are over, unless a client that is not a node
    * keeps it out: then nothing changes, so that the disk does not count as one of a cluster.
    *
    * @throws RefusedException if it may not use the disk
@@ -139,7 +140,7 @@ public final class NodeFences {
     refuseEarlierLives(who);
   }
 
-  /** Somebody who writes and is no node of any cluster. */
+  /** A client that writes and is not a node of any cluster. */
   @GuardedBy("lock")
   private Optional<DiskUsers.Present<Session>> stranger(NodeIdentity who) {
     return users.inTheWayOf(new DiskClient.Member(who)).stream()
@@ -188,7 +189,7 @@ public final class NodeFences {
       lock.unlock();
     }
     refuseUpTo(victims, "fenced by " + asker);
-    if (victims.size() == 1) { // else a node has come, and tells of all that are gone
+    if (victims.size() == 1) { // else a node has come, and reports all that are gone
       LOG.log(Level.INFO, "{0} is fenced, by {1}", victims.getFirst(), asker);
     }
   }
@@ -307,7 +308,7 @@ public final class NodeFences {
    * Counts a session in, until {@link #ended}. A client that is to write waits a while for others
    * to go that are no nodes: most only look, and the connection of one that died ends soon.
    *
-   * @param writer whether it was told that it may write
+   * @param writer whether the handshake granted it write access
    * @param arrival when it connected, by the ticker
    * @param nanos how long it may wait
    * @return why not; null if it is
@@ -375,7 +376,7 @@ public final class NodeFences {
   }
 
   /**
-   * Waits for those to go beside whom the client must not write.
+   * Waits until the users that keep the client from writing have gone.
    *
    * @param stays whether there is no use in waiting for one
    * @return whether they have gone

@@ -8,7 +8,7 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * Who an NBD client is that belongs to a cluster: one life of a node.
+ * The identity of an NBD client that belongs to a cluster: one life of a node.
  *
  * @param cluster the id of its cluster, which no other cluster has
  * @param node its number, 1 to 1024

@@ -34,7 +34,7 @@ final class OptionData {
     return value;
   }
 
-  /** A string behind its 32-bit length. */
+  /** A string preceded by its 32-bit length. */
   String string() throws Malformed {
     return string(u32());
   }
@@ -58,7 +58,7 @@ final class OptionData {
     }
   }
 
-  /** One node or more, and nothing behind them. */
+  /** One node or more, and nothing after them. */
   List<NodeIdentity> identities() throws Malformed {
     List<NodeIdentity> all = new ArrayList<>();
     do {

@@ -9,8 +9,8 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 /**
  * Requests that wait for a session, oldest first.
  *
- * <p>Threading: its owner's lock guards it. Only {@link #tellOfFailures} is called without that, as
- * who hears that a request has failed may want locks of others.
+ * <p>Threading: its owner's lock guards it. Only {@link #tellOfFailures} is called without the
+ * lock, as the callback of a failed request may take locks of others.
  */
 final class ParkedRequests {
   private List<NbdRequest> waiting = new ArrayList<>();

@@ -12,9 +12,9 @@ import java.nio.ByteBuffer;
 /**
  * Takes a server's stream of replies apart and checks every word of it.
  *
- * <p>Bytes go in as they come, in pieces of any size; what they answer is told to {@link Requests}.
- * No length from the wire is believed before it was compared with the request, and nothing is
- * allocated by it. An exception means that the stream is useless from there on.
+ * <p>Bytes go in as they come, in pieces of any size; what they answer is reported to {@link
+ * Requests}. No length from the wire is believed before it was compared with the request, and
+ * nothing is allocated by it. An exception means that the stream is useless from there on.
  *
  * <p>Threading: one thread.
  */

@@ -26,7 +26,7 @@ record Request(
     int reserved,
     @Nullable RequestError fault) {
 
-  /** As its header says, without anything behind it. */
+  /** As its header says, without anything after the header. */
   Request(int flags, int type, long cookie, long offset, long length) {
     this(flags, type, cookie, offset, length, null, 0, null);
   }

@@ -20,7 +20,7 @@ record RequestError(int error, String text) {
   static final RequestError SHUTDOWN =
       new RequestError(Nbd.ESHUTDOWN, "the export is being closed");
 
-  /** Who has an array attached can wait, or go on by another node. */
+  /** A client that has an array attached can wait, or continue through another node. */
   static RequestError outOfMemory(DiskClient client) {
     return new RequestError(
         client instanceof DiskClient.Attached ? Nbd.ESHUTDOWN : Nbd.ENOMEM,
@@ -29,7 +29,7 @@ record RequestError(int error, String text) {
 
   /**
    * The answer to a request that the device refused or failed. Where waiting may help, a client
-   * that has an array attached is told to repeat the request by another connection.
+   * that has an array attached is asked to retry the request through another connection.
    */
   static RequestError of(IOException e, Request request, DiskClient client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();

@@ -166,7 +166,7 @@ final class RequestReader {
   }
 
   /**
-   * Bytes of data behind the header that begins there; unsigned. Writes have some even without the
+   * Bytes of data after the header that begins there; unsigned. Writes have some even without the
    * flag that extended headers ask for: QEMU leaves it out.
    */
   private long payload(ByteBuffer header, int at) {

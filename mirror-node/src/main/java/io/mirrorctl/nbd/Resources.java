@@ -13,7 +13,7 @@ import java.util.Optional;
 /**
  * What the connections of one server share.
  *
- * @param fences who may use the export, on a server of one disk
+ * @param fences which clients may use the export, on a server of one disk
  */
 record Resources(
     Env env,

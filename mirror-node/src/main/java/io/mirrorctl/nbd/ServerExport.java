@@ -106,7 +106,7 @@ record ServerExport(
 
   /**
    * Whether discarded ranges can be made to read as zeroes. The protocol leaves open what a trimmed
-   * range reads as, so they are zeroed instead. That the server trims tells that it can give
+   * range reads as, so they are zeroed instead. Support for trim shows that the server can give
    * storage back.
    */
   boolean discardsToZeroes() {

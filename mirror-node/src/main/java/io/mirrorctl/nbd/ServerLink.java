@@ -78,14 +78,14 @@ final class ServerLink {
   @GuardedBy("lock")
   private ClientSession session;
 
-  /** Used under the lock, which nobody holds who tells of failures. */
+  /** Used under the lock, which is never held while failures are reported. */
   private final ParkedRequests parked = new ParkedRequests();
 
   /** Why answered writes may be lost, if so and nobody has acknowledged that. */
   @GuardedBy("lock")
   private Failure loss;
 
-  /** What the server of the last session had, if it tells. */
+  /** What the server of the last session had, if it reports that. */
   @GuardedBy("lock")
   private Optional<UUID> storage;
 
@@ -530,7 +530,7 @@ final class ServerLink {
       connectingIsOver();
       setup.owed().paid(next.refused());
       if (setup.owed().any() && !closing) {
-        // it has come up since this session told the server whom to refuse
+        // a node to refuse has come up since this session sent the server its list
         next.breakOff(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }

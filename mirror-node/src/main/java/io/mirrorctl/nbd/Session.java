@@ -115,12 +115,12 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     return peer;
   }
 
-  /** Whether the client was told that it may change the device. */
+  /** Whether the handshake allowed the client to change the device. */
   boolean mayWrite() {
     return mayWrite;
   }
 
-  /** Who the client is, as far as it said so. */
+  /** The client's identity, as far as it has stated that. */
   DiskClient client() {
     return client;
   }

@@ -25,7 +25,7 @@ record StartTls(Optional<TlsFiles> files, boolean required, boolean clientCertif
   }
 
   /**
-   * Shakes hands on a line on which the client has been told to begin.
+   * Shakes hands on a line on which the client has been asked to begin.
    *
    * @throws ProtocolViolation if it does not come to an agreement
    */

@@ -28,8 +28,8 @@ final class StartedCommands {
 
   /**
    * @param mayBegin whether writes may still begin
-   * @param undone told of requests that are to be executed by a thread, after all
-   * @param done told of the others' replies; neither may be kept
+   * @param undone called with requests that are to be executed by a thread, after all
+   * @param done called with the others' replies; neither may be kept
    */
   StartedCommands(
       BlockDevice device,

@@ -14,7 +14,7 @@ import javax.net.ssl.SSLContext;
 
 /**
  * What a server's TLS files say. They are read again when they have changed, so that certificates
- * can be renewed under a running server; files that cannot be used are told in the log, and the
+ * can be renewed under a running server; files that cannot be used are reported in the log, and the
  * last good ones stay in force.
  *
  * <p>Threading: any thread.

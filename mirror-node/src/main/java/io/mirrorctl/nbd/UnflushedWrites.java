@@ -14,7 +14,7 @@ final class UnflushedWrites {
   private final AtomicLong answered = new AtomicLong();
   private final AtomicLong covered = new AtomicLong();
 
-  /** A write that is not durable by itself was answered; to be called before its caller is told. */
+  /** A write that is not durable by itself was answered; call this before notifying its caller. */
   void answered() {
     answered.incrementAndGet();
   }

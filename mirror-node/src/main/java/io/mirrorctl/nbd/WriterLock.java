@@ -26,7 +26,7 @@ public interface WriterLock {
     YES,
     /** It can only read. */
     NO,
-    /** Nobody can tell now. */
+    /** The answer cannot be determined now. */
     UNKNOWN
   }
 
@@ -37,6 +37,6 @@ public interface WriterLock {
    */
   Answer enter(Duration patience) throws InterruptedException;
 
-  /** One has gone that was told yes, with all its requests. Does not wait. */
+  /** A client that got YES has gone, with all its requests. Does not wait. */
   void leave();
 }

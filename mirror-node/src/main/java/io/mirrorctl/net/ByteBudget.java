@@ -11,9 +11,9 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>Contract: a connection holds at most its share, except that one request alone always fits; all
  * together hold at most the limit, except that a connection that holds nothing always gets {@link
- * #FLOOR} bytes, so that clients that stopped reading cannot keep others from their turn. Whoever
- * waits is served in order of arrival, and what others get beyond the limit meanwhile makes nobody
- * wait longer.
+ * #FLOOR} bytes, so that clients that stopped reading cannot keep others from their turn. Waiting
+ * connections are served in order of arrival, and what others get beyond the limit meanwhile does
+ * not delay them.
  *
  * <p>Threading: safe from any thread; within one {@link Share} one thread takes at a time, any
  * number give back.
@@ -31,7 +31,7 @@ public final class ByteBudget {
   /** Bytes beside them, given as a floor. */
   private final AtomicLong beside = new AtomicLong();
 
-  /** Guards itself; those who wait, first come first served. */
+  /** Guards itself; the shares that wait, first come first served. */
   private final ArrayDeque<Share> waiting = new ArrayDeque<>();
 
   private volatile boolean somebodyWaits;
@@ -51,7 +51,7 @@ public final class ByteBudget {
     return used.get() + beside.get();
   }
 
-  /** Lets those take who can now, in their order. */
+  /** Serves the waiting shares that can take their bytes now, in order. */
   private void serve() {
     List<Runnable> served = new ArrayList<>();
     synchronized (waiting) {
@@ -118,7 +118,7 @@ public final class ByteBudget {
       synchronized (waiting) {
         waited = waiting.remove(this);
       }
-      serve(); // others may have waited behind it
+      serve(); // others may have been queued after it
       return waited;
     }
 

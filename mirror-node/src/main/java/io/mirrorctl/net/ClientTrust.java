@@ -9,7 +9,7 @@ import javax.net.ssl.TrustManager;
 import javax.net.ssl.X509ExtendedTrustManager;
 
 /**
- * Checks clients' certificates, without telling clients whose certificates would do.
+ * Checks clients' certificates, without sending clients the list of accepted authorities.
  *
  * <p>The list is a hint that TLS does not demand, and it does harm: a client with GnuTLS (libnbd,
  * QEMU) that gets one looks for a certificate whose key suits the signature schemes offered beside

@@ -43,8 +43,8 @@ public final class Crew<T> {
     void execute(T work);
 
     /**
-     * Whether somebody outside the crew is to read on, who has been told of nothing yet; asked of
-     * the thread with the reader role.
+     * Whether a reader outside the crew, not notified yet, is to continue reading; asked of the
+     * thread with the reader role.
      */
     default boolean lendsRole() {
       return false;
@@ -126,8 +126,8 @@ public final class Crew<T> {
   }
 
   /**
-   * Calls a reader if the role lies free and nobody has taken it since this was last asked: those
-   * who would are busy with their requests. Asked by one thread, at regular times.
+   * Calls a reader if the role lies free and nobody has taken it since this was last asked: the
+   * threads that would take it are busy with their requests. Asked by one thread, at regular times.
    */
   public void callIfStuck() {
     int now = turns.get();
@@ -186,7 +186,7 @@ public final class Crew<T> {
     }
   }
 
-  /** Lock held. Whether nobody is left who works here; true once. */
+  /** Lock held. Whether no thread works here any more; true once. */
   private boolean ends() {
     boolean ends = dismissed && begun && !over && size == apart;
     over |= ends;
@@ -209,7 +209,7 @@ public final class Crew<T> {
           return;
         }
         boolean more = duty.expectMore(work);
-        roleFree.set(!dismissed); // one who is about to take it may not have seen that yet
+        roleFree.set(!dismissed); // a thread about to take it may not have seen that yet
         if (more) {
           call();
         }
@@ -253,7 +253,7 @@ public final class Crew<T> {
       idle.remove(self);
       return left > 0;
     } catch (InterruptedException e) {
-      // the crew is dismissed, or the device left it behind; both are seen by whoever calls this
+      // the crew is dismissed, or the device left the interrupt set; the caller sees both
       if (self.called) {
         coming.decrementAndGet();
       }
@@ -320,7 +320,7 @@ public final class Crew<T> {
   }
 
   /**
-   * @param lends whether the thread's place remains, for who has the role
+   * @param lends whether the thread's place remains, for the holder of the role
    */
   private void leave(Member self, boolean lends) {
     lock.lock();

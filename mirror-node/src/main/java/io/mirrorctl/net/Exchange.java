@@ -78,7 +78,7 @@ public final class Exchange<Q, R>
 
     /**
      * Begins a request with the next submit; {@link Exchange#ended} or {@link Exchange#undone}
-     * tells of its end. False, with nothing done, if a thread has to execute it.
+     * reports its end. False, with nothing done, if a thread has to execute it.
      */
     boolean start(Q request, Batch batch);
 
@@ -135,7 +135,7 @@ public final class Exchange<Q, R>
   /** Where another thread reads for this connection, if that can be. */
   private final SharedReader.@Nullable Seat seat;
 
-  /** Read behind a batch that it could not join; used with the reader role. */
+  /** Read after a batch that it could not join; used with the reader role. */
   private @Nullable Q postponed;
 
   /** Whether the last request was the only one; used with the reader role. */
@@ -248,7 +248,7 @@ public final class Exchange<Q, R>
     return tally.awaitAnswered(nanos);
   }
 
-  /** Waits until the last thread has left, and whoever was to be told of that knows it. */
+  /** Waits until the last thread has left, and that has been reported. */
   public void awaitOver() throws InterruptedException {
     var _ = tally.awaitOver(Long.MAX_VALUE);
   }
@@ -347,7 +347,7 @@ public final class Exchange<Q, R>
   private boolean start(Q request, Batch batch) {
     try {
       return !isCut() && protocol.start(request, batch);
-    } catch (RuntimeException | Error e) { // no memory, say; a thread will tell
+    } catch (RuntimeException | Error e) { // no memory, say; a thread will report it
       LOG.log(Level.DEBUG, name, e);
       return false;
     }
@@ -400,7 +400,9 @@ public final class Exchange<Q, R>
     return null;
   }
 
-  /** Counts the request in; whoever ends the exchange from now on sees it, or is seen here. */
+  /**
+   * Counts the request in; a thread that ends the exchange from now on sees it, or is seen here.
+   */
   private @Nullable Q begin(Q request) {
     tally.begun();
     protocol.taken(request);

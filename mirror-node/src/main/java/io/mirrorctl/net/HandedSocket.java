@@ -17,9 +17,9 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The socket on which whoever started this process listened already, by the protocol of {@code
- * sd_listen_fds(3)}: systemd for a socket unit, or a client that starts its server. It is one at
- * most, as the JDK takes no other than standard input.
+ * The socket on which the starter of this process was already listening, by the protocol of {@code
+ * sd_listen_fds(3)}. The starter is systemd for a socket unit, or a client that starts its server.
+ * There is at most one socket, as the JDK takes no other than standard input.
  */
 public final class HandedSocket {
   private static final System.Logger LOG = System.getLogger(HandedSocket.class.getName());

@@ -60,7 +60,7 @@ public final class Input {
     if (buffer.remaining() < bytes && bytes <= buffer.capacity()) {
       buffer.compact();
       try {
-        int _ = transport.readNow(buffer); // the end of the stream is told again
+        int _ = transport.readNow(buffer); // the end of the stream is reported again
       } finally {
         buffer.flip();
       }

@@ -18,11 +18,11 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connected socket, with blocking reads and writes, that can tell whether its peer is still
+ * A connected socket, with blocking reads and writes, that can detect whether its peer is still
  * there.
  *
- * <p>That a peer has closed its side is seen only by reading up to the end of what it sent. Whoever
- * must know (a second connection that may be the replacement of this one) calls {@link
+ * <p>That a peer has closed its side is seen only by reading up to the end of what it sent. A
+ * caller that must know (a second connection that may be the replacement of this one) calls {@link
  * #askWhetherOpen} and then {@link #wasOpenAfter} until that is sure. For this the socket itself
  * does not block, and a reader that waits for bytes can be woken to look again.
  *
@@ -69,7 +69,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   /** Whether the end of the peer always arrives: it is on this host. */
   private final boolean local;
 
-  /** Who may read instead of this line's own reader. */
+  /** The shared reader's seat, which may read instead of this line's own reader. */
   private volatile SharedReader.@Nullable Seat seat;
 
   // of the reader
@@ -136,7 +136,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Has a selector tell when there is something to read, to somebody who reads by {@link #readNow}.
+   * Has a selector report when there is something to read, for a reader that uses {@link #readNow}.
    */
   SelectionKey register(Selector selector, SharedReader.Seat reader) throws ClosedChannelException {
     seat = reader;
@@ -290,7 +290,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     Selector selector = writable;
     if (selector == null) {
       selector = Selector.open();
-      // before the registration, so that whoever closes the socket after it sees the selector
+      // before the registration, so that a thread that closes the socket later sees the selector
       writable = selector;
       try {
         socket.register(selector, SelectionKey.OP_WRITE);

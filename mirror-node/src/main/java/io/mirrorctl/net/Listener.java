@@ -226,7 +226,7 @@ public final class Listener implements Closeable {
     return accepted;
   }
 
-  /** Who is at the other end, for people. */
+  /** A human-readable name of the peer. */
   public String peer(SocketChannel accepted) {
     try {
       if (accepted.getRemoteAddress() instanceof InetSocketAddress inet) {

@@ -61,7 +61,7 @@ public final class Outbox<R> {
   private final Executor patient;
   private final Fate<R> fate;
 
-  /** Guards the queue and who writes; never held during a write. */
+  /** Guards the queue and which thread writes; never held during a write. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private ArrayDeque<R> queue = new ArrayDeque<>();

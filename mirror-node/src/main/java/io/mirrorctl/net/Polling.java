@@ -25,7 +25,7 @@ final class Polling {
     return true;
   }
 
-  /** Tells whether something has come in time. */
+  /** Records whether something has come in time. */
   void ended(boolean found) {
     pause = found ? 0 : Math.min(2 * pause + 1, LONGEST_PAUSE);
     left = pause;

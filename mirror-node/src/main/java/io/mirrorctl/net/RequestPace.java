@@ -21,7 +21,7 @@ public final class RequestPace {
   private int ready;
 
   /**
-   * Tells of a request that was read.
+   * Records a request that was read.
    *
    * @param othersInFlight other requests not answered yet
    * @param moreArrived whether the next one is here already

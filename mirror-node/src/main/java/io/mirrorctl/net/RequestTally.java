@@ -144,7 +144,7 @@ final class RequestTally {
     }
   }
 
-  /** Has those who wait look again. */
+  /** Wakes the waiting threads to check again. */
   void signal() {
     lock.lock();
     try {

@@ -50,13 +50,13 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   /** So long requests wait while it waits for ends. */
   private static final long SOON_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
-  /** So often others tell of the ends that a thread cannot tell of while a disk holds it. */
+  /** How often other threads deliver the completions of a thread that a disk blocks. */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /** So long another thread reads on before requests are submitted. */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** Whom it reads for. */
+  /** A connection that this reader reads for. */
   interface Guest {
     /** Begins the request that lies ready, if any; false if a thread of its own has to read on. */
     boolean beginNext(Batch batch);
@@ -84,8 +84,8 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   private final SpareBatch batches = new SpareBatch();
 
   /**
-   * One of whose ends a thread of this reader has to tell: the next that reads, or else the one
-   * that has left it here.
+   * A batch whose completions a thread of this reader has to deliver: the next thread that reads,
+   * or else the thread that left the batch here.
    */
   private final AtomicReference<@Nullable Batch> unended = new AtomicReference<>();
 
@@ -173,7 +173,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
     /** Written by the guest's thread that reads. */
     private volatile @Nullable SelectionKey key;
 
-    /** Of the {@link Crowd}; used by who reads. */
+    /** Of the {@link Crowd}; used by the thread that reads. */
     private int counted;
 
     private Seat(Guest guest, Line line, BlockDevice device) {
@@ -182,7 +182,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
       this.device = device;
     }
 
-    /** Tells that the guest has had a request; whether so many have that this reader is better. */
+    /** Records the guest's request; returns whether so many are busy that this reader is better. */
     boolean isOneOfMany() {
       counted = busy.count(counted);
       return busy.size() >= many && !closed.get();
@@ -208,7 +208,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
       } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
         recall();
       }
-      if (closed.get() || !line.isOpen()) { // who closed it may have looked before
+      if (closed.get() || !line.isOpen()) { // the closing thread may have checked earlier
         recall();
       }
     }

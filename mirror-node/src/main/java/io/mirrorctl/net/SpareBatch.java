@@ -6,8 +6,8 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An empty batch, kept for the next who fills one; a thread that is held while it submits keeps its
- * own.
+ * An empty batch, kept for the next thread that fills one; a thread that is blocked while it
+ * submits keeps its own.
  *
  * <p>Threading: any thread.
  */

@@ -25,7 +25,8 @@ public final class TlsContexts {
   /**
    * For the side that is connected to; for the other one, too, if both need a certificate.
    *
-   * @param clientAuthority who vouches for clients; empty if they need no certificate
+   * @param clientAuthority the authority that vouches for clients; empty if they need no
+   *     certificate
    * @throws IOException naming the file and what is wrong with it
    */
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)

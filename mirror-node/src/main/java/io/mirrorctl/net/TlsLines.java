@@ -19,8 +19,8 @@ public final class TlsLines {
    * As the side that was connected to.
    *
    * @param context that the engine is of
-   * @throws SSLException if it does not come to an agreement; the peer has been told why, as far as
-   *     TLS has words for it
+   * @throws SSLException if it does not come to an agreement; the peer has been sent the reason, as
+   *     far as TLS can express it
    */
   public static Transport accept(Line line, SSLContext context, SSLEngine engine)
       throws IOException {

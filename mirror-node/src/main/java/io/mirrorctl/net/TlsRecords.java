@@ -41,13 +41,13 @@ final class TlsRecords implements ByteChannel {
   /** What is still to be handed over of a record. */
   private int left;
 
-  // of who flushes
+  // of the thread that flushes
   private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
 
   /** Guards what follows; never held while the peer is waited for. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** What was written, behind what is being sent. */
+  /** What was written and follows what is being sent. */
   private ByteBuffer leaving = ByteBuffer.allocateDirect(BUFFER_BYTES);
 
   TlsRecords(Line line) {

@@ -99,7 +99,7 @@ final class TlsStream {
     return excess > 0 ? end - 1 : end;
   }
 
-  /** Tells the peer, which blocks on a slow one. */
+  /** Notifies the peer; blocks if the peer is slow. */
   void close() throws IOException {
     tls.close();
   }

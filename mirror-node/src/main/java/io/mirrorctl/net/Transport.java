@@ -88,7 +88,7 @@ public class Transport {
     line.abort();
   }
 
-  /** Ends the stream in order; with TLS the peer is told, which blocks on a slow one. */
+  /** Ends the stream in order; with TLS this notifies the peer, and blocks if the peer is slow. */
   public void close() {
     try {
       if (tls == null) {

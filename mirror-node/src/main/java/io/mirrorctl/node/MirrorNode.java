@@ -242,8 +242,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Tells a listener what happens on this node from now on, one event after the other, on a thread
-   * of its own. A listener that is too slow loses events, and hears how many.
+   * Calls a listener for each event on this node from now on, in order, on a thread of its own. A
+   * listener that is too slow loses events, and is notified of how many.
    *
    * @return ends that when it is closed; the end of the node does, too
    */

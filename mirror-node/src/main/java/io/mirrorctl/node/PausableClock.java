@@ -8,9 +8,9 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The time of one node, which can be made to stand: who asks it then waits until it goes on, and
- * finds that it is later. As a node asks the time before it does anything to a shared disk, and
- * whenever it looks after the others, it stands still like a stopped process.
+ * The time of one node, which can be paused: a thread that reads it then waits until it resumes,
+ * and gets a later time. A node reads the time before each access to a shared disk and whenever it
+ * checks on the others, so it stands still like a stopped process.
  */
 final class PausableClock {
   private final Env system = Env.system();

@@ -26,8 +26,8 @@ import java.util.Set;
  * files as disks. Nodes can be killed, paused and cut off, and the others do then what they would
  * do in earnest.
  *
- * <p>Sessions are 5 s unless told otherwise: so long, and a little more, it takes until the others
- * go on without a node. Shorter ones are lost on a machine that has much to do.
+ * <p>Sessions last 5 s by default: the others take that long, and a little more, to continue
+ * without a node. Shorter sessions are lost on a busy machine.
  *
  * <p>Threading: one thread at a time makes and changes the cluster; nodes are used by any.
  */
@@ -171,8 +171,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Stops a node as SIGSTOP would: it does nothing, and who asks it for something waits, until
-   * {@link #resume}. After a session the others go on without it.
+   * Stops a node as SIGSTOP would: it does nothing, and calls to it block, until {@link #resume}.
+   * After a session the others go on without it.
    */
   public void pause(String name) {
     Place place = place(name);

@@ -4,7 +4,7 @@ package io.mirrorctl.scsi;
 enum Access {
   /** INQUIRY, REPORT LUNS, REQUEST SENSE: always, and unit attentions stay for the next command. */
   IDENTITY,
-  /** Tells of the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
+  /** Reports on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
   /** Takes the medium out or loads it: START STOP UNIT, which looks at reservations itself. */
   REMOVAL,

@@ -11,7 +11,7 @@ public enum AccessState {
   NON_OPTIMIZED(0x1),
   /** Takes no command that needs the medium. */
   STANDBY(0x2),
-  /** Tells what the unit is, and of its groups. */
+  /** Reports what the unit is, and its groups. */
   UNAVAILABLE(0x3),
   /** Goes from one state to another, and takes what an unavailable group does. */
   TRANSITIONING(0xf);

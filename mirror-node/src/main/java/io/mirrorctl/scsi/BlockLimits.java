@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi;
 
-/** How much one command may be about, as the Block Limits page tells initiators. */
+/** How much one command may be about, as the Block Limits page reports to initiators. */
 final class BlockLimits {
   /** Bytes of a command that is carried out whole; see {@link LongCommand} for others. */
   static final int TRANSFER_BYTES = 16 << 20;

@@ -41,7 +41,7 @@ final class BlockRuns {
     return end < blocks && runs.size() <= room;
   }
 
-  /** All up to this offset that was not told of yet is mapped. */
+  /** Everything up to this offset that was not added yet is mapped. */
   void addMapped(long offset) {
     add(offset / blockSize, true);
   }

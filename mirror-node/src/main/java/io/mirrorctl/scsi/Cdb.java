@@ -3,8 +3,8 @@ package io.mirrorctl.scsi;
 import java.nio.ByteBuffer;
 
 /**
- * A command descriptor block: numbers are big-endian, and what lies behind the bytes that came
- * reads as zero.
+ * A command descriptor block: numbers are big-endian, and anything past the received bytes reads as
+ * zero.
  */
 public final class Cdb {
   private static final int SHORTEST = 16;

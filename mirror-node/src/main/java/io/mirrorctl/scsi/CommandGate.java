@@ -36,7 +36,7 @@ public final class CommandGate {
   /** Lets a command in if it is open. */
   public boolean tryEnter() {
     inside.incrementAndGet();
-    if (closed) { // looked at behind the count, as who closes it counts behind that
+    if (closed) { // checked after counting, as the closing thread reads the count after closing
       leave();
       return false;
     }
@@ -71,7 +71,7 @@ public final class CommandGate {
   }
 
   /**
-   * Lets nobody in until {@link #open}, and waits for those who are inside.
+   * Lets no command in until {@link #open}, and waits for the commands inside.
    *
    * @return false if they do not come back from the device in time: it is open again then
    */

@@ -7,8 +7,8 @@ import java.util.List;
 
 /**
  * The two units that a copy is about, which may be one. Each piece of the copy enters both, in the
- * order to which all keep who enter several, and is judged by their records as a read of the one
- * and a write of the other.
+ * order that all commands follow when they enter several units, and is judged by their records as a
+ * read of the one and a write of the other.
  */
 final class CopyUnits {
   /** COPY ABORTED: a unit has refused or failed its part. */

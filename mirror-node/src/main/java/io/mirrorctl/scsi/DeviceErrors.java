@@ -4,11 +4,11 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ElsewhereException;
 import java.io.IOException;
 
-/** What initiators are told of a device's errors. */
+/** How a device's errors are reported to initiators. */
 final class DeviceErrors {
   /**
    * Internal target failure: initiators do not repeat the command, by this path or another. A flush
-   * that has told of a loss would be GOOD the next time.
+   * that has reported a loss would be GOOD the next time.
    */
   static final Sense FINAL = Sense.INTERNAL_FAILURE;
 
@@ -32,7 +32,7 @@ final class DeviceErrors {
     };
   }
 
-  /** The device has no blocks to be asked for now; any request tells why. */
+  /** The device has no blocks to be asked for now; any request reports why. */
   static Refusal away(ScsiTask task) {
     try {
       task.unit().device().extents(0, task.unit().blockSize());

@@ -4,8 +4,8 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * A session of another head, which has this one carry out its commands. What the initiator is to be
- * told of its units, it hears there; here its commands are judged by the records alone.
+ * A session of another head, which has this one carry out its commands. The other head notifies the
+ * initiator about its units; here the session's commands are judged by the records alone.
  *
  * <p>Threading: safe from any thread.
  */

@@ -8,8 +8,8 @@ import java.util.Optional;
  * What the heads of a unit have agreed on about themselves. Heads are named by the tags of their
  * {@link PortGroup}s.
  *
- * @param preferred who is to be the master whenever it can; empty if nobody has chosen one
- * @param master who is the master; empty if nobody is
+ * @param preferred the head that is to be the master whenever it can; empty if none was chosen
+ * @param master the current master; empty if there is none
  */
 public record HeadRoles(Optional<Integer> preferred, Optional<Master> master) {
   public static final HeadRoles NONE = new HeadRoles(Optional.empty(), Optional.empty());

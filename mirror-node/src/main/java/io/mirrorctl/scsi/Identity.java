@@ -28,7 +28,7 @@ final class Identity {
 
   private Identity() {}
 
-  /** Tells the state of the unit, as each sense goes with the command that it is about. */
+  /** Reports the state of the unit, as each sense goes with the command that it is about. */
   private static ScsiResult requestSense(ScsiTask task) {
     Sense sense = task.hasUnit() ? state(task) : new Sense(0x5, 0x2500);
     return Replies.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));

@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
 public final class LocalLunState implements LunState, Closeable {
   private static final System.Logger LOG = System.getLogger(LocalLunState.class.getName());
 
-  /** After so long an initiator is told BUSY, before it gives the command up. */
+  /** After this long an initiator gets BUSY, before it gives up on the command. */
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(25);
 
   private final LunStore store;
@@ -171,7 +171,7 @@ public final class LocalLunState implements LunState, Closeable {
   public LunRecord change(Change why, Transition to) throws Refusal, InterruptedException {
     LunRecord seen = record;
     if (seen.changed(why, to).equals(seen)) {
-      return seen; // who may change nothing stops nobody
+      return seen; // a command that may change nothing blocks no others
     }
     if (lost) {
       throw new Refusal(ScsiStatus.BUSY, LOST);
@@ -272,7 +272,7 @@ public final class LocalLunState implements LunState, Closeable {
     listeners.forEach(listener -> listener.accept(old, next));
   }
 
-  /** Only frees, so whoever is inside may be: no need to wait, nor to keep it. */
+  /** Only frees, so commands inside may stay: no need to wait, nor to store the change. */
   @Override
   public CompletableFuture<Void> ended(NexusSession session) {
     replacing.lock();

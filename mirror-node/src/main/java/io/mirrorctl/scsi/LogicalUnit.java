@@ -35,7 +35,7 @@ public final class LogicalUnit {
   /** As last seen while the device was there, or heard from the master. */
   private final AtomicLong blocks;
 
-  /** Those who came while there was no size, and may have made a disk without one. */
+  /** Nexuses that joined while the unit had no size, and may have made a disk without one. */
   private final Set<UnitNexus> withoutSize = ConcurrentHashMap.newKeySet();
 
   private final Set<UnitNexus> nexuses = ConcurrentHashMap.newKeySet();
@@ -51,8 +51,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * @param device stays its owner's, who closes it when the unit is not mapped any more; while its
-   *     size is 0 the unit is not ready
+   * @param device is closed by its owner when the unit is not mapped any more; while its size is 0
+   *     the unit is not ready
    * @param state by which commands are judged
    * @param groups of the heads that serve it
    */
@@ -78,7 +78,7 @@ public final class LogicalUnit {
     sanitizer.goOn();
   }
 
-  /** Has the next command of each nexus told something, by a target or, if null, by all. */
+  /** Queues a unit attention for each nexus of a target or, if null, of all targets. */
   void tell(int attention, @Nullable ScsiTarget by) {
     for (UnitNexus one : nexuses) {
       if (by == null || one.nexus().target() == by) {
@@ -87,7 +87,7 @@ public final class LogicalUnit {
     }
   }
 
-  /** Has the next command of each nexus told something, except that of a session's ports. */
+  /** Queues a unit attention for each nexus, except that of a session's ports. */
   void tellAllBut(Optional<NexusSession> but, int attention) {
     for (UnitNexus one : nexuses) {
       Registrant who = one.nexus().session().registrant();
@@ -167,7 +167,7 @@ public final class LogicalUnit {
     return !groups.equals(PortGroups.ONE_HEAD);
   }
 
-  /** What initiators are told when this head does not reach the medium. */
+  /** What initiators get when this head does not reach the medium. */
   Refusal notReady() {
     if (groups.proxy() != null) { // another head is about to be the master, and will be asked
       return new Refusal(ScsiStatus.BUSY);
@@ -247,9 +247,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Ends the commands of all nexuses, and behind them what else a reset ends.
+   * Ends the commands of all nexuses, and then everything else that a reset ends.
    *
-   * @param by who asked for it, and hears nothing more of its own commands
+   * @param by the nexus that asked for the reset; it hears nothing more of its own commands
    */
   Nexus.Ending reset(TargetNexus by) {
     var ending = new ArrayList<TaskSet>();

@@ -11,8 +11,7 @@ import org.jspecify.annotations.Nullable;
  * of its own; {@link #rest} goes on.
  *
  * <p>Each piece is judged by the record as it is then, so that a reservation that was made
- * meanwhile ends the command. What the initiator has yet to hear of the unit, the first one alone
- * tells it.
+ * meanwhile ends the command. Only the first piece reports pending unit attentions.
  */
 final class LongCommand implements ScsiCommand {
   /** So much memory it takes, and so long a change of the record has to wait for it. */

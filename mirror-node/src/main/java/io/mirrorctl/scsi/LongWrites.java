@@ -15,13 +15,14 @@ import java.util.function.BooleanSupplier;
  *
  * <p>Not covered: writes of EXTENDED COPY, through other heads, and of NBD clients.
  *
- * <p>The initiator may have to send the next piece yet. So whoever waits for the end has nothing by
- * then that others wait for: it is outside the {@link LunState}, and has no range of the array.
+ * <p>The initiator may have to send the next piece yet. So a command that waits for the end holds
+ * nothing by then that others wait for: it is outside the {@link LunState}, and has no range of the
+ * array.
  *
  * <p>Threading: safe from any thread. While there are none, a look costs next to nothing.
  */
 final class LongWrites {
-  /** After so long whoever waits looks whether it was aborted. */
+  /** After this long a waiting command checks whether it was aborted. */
   private static final long LOOK = TimeUnit.MILLISECONDS.toNanos(200);
 
   private final Env env;
@@ -81,7 +82,7 @@ final class LongWrites {
    * @return false if another one keeps it out
    */
   boolean mayGo(ScsiTask task) {
-    atMaster.add(task); // before the look: who begins a long write looks behind that
+    atMaster.add(task); // before the check: a long write begins first, then checks here
     return isFree(task);
   }
 

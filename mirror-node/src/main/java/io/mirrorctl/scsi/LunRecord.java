@@ -11,7 +11,7 @@ import java.util.function.LongPredicate;
  * @param modes as they are now
  * @param savedModes as they are after a reset
  * @param holds what ends with sessions and heads
- * @param roles who of the heads does what; says nothing if there is one
+ * @param roles which head does what; says nothing if there is only one
  * @param change what made this version of the one before
  */
 public record LunRecord(
@@ -27,7 +27,7 @@ public record LunRecord(
 
   private static final Change START = new Change(Cause.START, Optional.empty());
 
-  /** Why a record was changed: what others are told of it depends on that. */
+  /** Why a record was changed: what is reported to others depends on that. */
   public enum Cause {
     /** The unit, or the head that serves it, is new. */
     START,
@@ -39,7 +39,7 @@ public record LunRecord(
     RELEASE,
     CLEAR,
     PREEMPT,
-    /** As PREEMPT, and ends the commands of who has lost its registration. */
+    /** As PREEMPT, and ends the commands of initiators that lost their registration. */
     PREEMPT_AND_ABORT,
     /** RESERVE(6), RELEASE(6), PREVENT ALLOW MEDIUM REMOVAL, or the end of a session. */
     HOLD,

@@ -9,8 +9,8 @@ import org.jspecify.annotations.Nullable;
  * The record of a unit, and the gate that each command passes which is judged by it. While a
  * command is inside, the record stays as it is, on all heads.
  *
- * <p>Threading: safe from any thread. Who is inside neither changes the record nor waits for an
- * initiator.
+ * <p>Threading: safe from any thread. A command that is inside neither changes the record nor waits
+ * for an initiator.
  */
 public interface LunState {
   /** Why a unit is refused for as long as {@link #isLost}. */

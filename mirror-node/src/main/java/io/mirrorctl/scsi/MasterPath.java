@@ -63,8 +63,8 @@ public interface MasterPath {
     void heard(long blocks);
 
     /**
-     * It was started and has ended, as by {@link MasterPath#execute}. Told once, on a thread that
-     * must not be kept.
+     * It was started and has ended, as by {@link MasterPath#execute}. Called once, on a thread that
+     * must not be blocked.
      */
     void ended(@Nullable ScsiResult result);
 
@@ -96,7 +96,7 @@ public interface MasterPath {
 
   /**
    * Nobody knows whether a command has taken effect. From now on it does not begin to: if it has
-   * its range at the master, newer ones wait behind it.
+   * its range at the master, newer commands wait for it.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

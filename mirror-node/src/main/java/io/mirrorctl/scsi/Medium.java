@@ -11,7 +11,7 @@ import java.util.Set;
 
 /** Reads and writes the blocks of a command, and finds the first one that is bad. */
 final class Medium {
-  /** What is read at once by those who do not keep it. */
+  /** What is read at once by callers that do not keep the data. */
   private static final int SCRATCH = 1 << 20;
 
   private final ScsiTask task;
@@ -51,7 +51,7 @@ final class Medium {
     /**
      * Takes a part.
      *
-     * @param at where it begins, in bytes behind the beginning of the range
+     * @param at where it begins, in bytes from the beginning of the range
      */
     void at(int at, ByteBuffer part) throws Refusal;
   }

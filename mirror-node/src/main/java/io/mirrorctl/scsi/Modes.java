@@ -117,7 +117,7 @@ final class Modes {
     return ModePages.write(list.position(header + descriptor), record.modes());
   }
 
-  /** The size can be told, but not changed. */
+  /** The size can be stated, but not changed. */
   private static void checkSize(
       ByteBuffer list, int header, int length, LogicalUnit unit, boolean asLong)
       throws CheckCondition {

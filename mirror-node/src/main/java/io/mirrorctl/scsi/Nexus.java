@@ -13,7 +13,7 @@ import java.util.concurrent.TimeoutException;
  */
 public interface Nexus extends Closeable {
 
-  /** Who is connected. */
+  /** The initiator port that is connected. */
   InitiatorPort initiator();
 
   /**
@@ -24,7 +24,7 @@ public interface Nexus extends Closeable {
    */
   ScsiCommand take(long lun, byte[] cdb);
 
-  /** Commands that have been told to end. */
+  /** Commands that have been ordered to end. */
   @FunctionalInterface
   interface Ending {
     /**
@@ -56,9 +56,9 @@ public interface Nexus extends Closeable {
   Ending resetAll();
 
   /**
-   * Frees what the initiator holds by its connection alone, at all heads: before it is told that it
-   * is out. Its commands must have ended. What cannot be freed now is free soon after {@link
-   * #close}.
+   * Frees what the initiator holds by its connection alone, at all heads: before the initiator is
+   * notified that it is out. Its commands must have ended. What cannot be freed now is free soon
+   * after {@link #close}.
    */
   void free() throws InterruptedException;
 
@@ -70,7 +70,7 @@ public interface Nexus extends Closeable {
    */
   CompletableFuture<Void> leave();
 
-  /** The same for who does not want to know when. */
+  /** The same for callers that do not need to know when. */
   @Override
   default void close() {
     CompletableFuture<Void> _ = leave();

@@ -36,8 +36,8 @@ public interface PortGroups {
 
   /**
    * All groups, by rising tags, as a record makes them: the same on all heads, except that each may
-   * know at another time who is away. Called for each command, so it returns the same list as long
-   * as nothing has changed.
+   * learn at a different time which heads are away. Called for each command, so it returns the same
+   * list as long as nothing has changed.
    *
    * <p>A head that is away keeps its group; one that is new may bring another.
    */

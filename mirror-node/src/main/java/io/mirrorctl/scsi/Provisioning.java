@@ -9,7 +9,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** Takes blocks back that initiators do not need any more, and tells which have storage. */
+/** Takes blocks back that initiators do not need any more, and reports which have storage. */
 final class Provisioning {
   static final List<Opcode> COMMANDS =
       List.of(

@@ -8,7 +8,10 @@ import io.mirrorctl.scsi.LunRecord.Cause;
  * free, so that the unit can always be reserved, released, wiped and given another master.
  */
 final class RecordRoom {
-  /** A SANITIZE with its pattern, a reservation, two holds, the roles, and who changed it last. */
+  /**
+   * A SANITIZE with its pattern, a reservation, two holds, the roles, and the session that made the
+   * last change.
+   */
   private static final int RESERVE = 12 << 10;
 
   /** Insufficient registration resources. */

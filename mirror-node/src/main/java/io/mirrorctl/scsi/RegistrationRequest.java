@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * What PERSISTENT RESERVE OUT asks for, as a function of a unit's reservations.
  *
- * @param who asks
+ * @param who the registrant that asks
  * @param others the same initiator at our other ports, if it registers at all of them
  * @param type code of the reservation that is meant, whether there is such a type or not
  * @param key by which the asker is registered

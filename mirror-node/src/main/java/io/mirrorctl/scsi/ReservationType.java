@@ -31,12 +31,12 @@ public enum ReservationType {
     return exclusiveAccess;
   }
 
-  /** Whether all who are registered may do what the holder may. */
+  /** Whether all registrants may do what the holder may. */
   boolean forRegistrants() {
     return forRegistrants;
   }
 
-  /** Whether all who are registered hold it. */
+  /** Whether all registrants hold it. */
   boolean heldByAll() {
     return this == WRITE_EXCLUSIVE_ALL_REGISTRANTS || this == EXCLUSIVE_ACCESS_ALL_REGISTRANTS;
   }

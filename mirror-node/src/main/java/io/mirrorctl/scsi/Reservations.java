@@ -7,10 +7,10 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The persistent reservation of a unit and who is registered.
+ * The persistent reservation of a unit and its registrants.
  *
  * @param generation how often registrations have changed, 32 bits
- * @param keys of those who are registered, in the order in which they came; none is 0
+ * @param keys of the registrants, in the order in which they came; none is 0
  * @param held empty if nobody has reserved the unit
  */
 public record Reservations(
@@ -22,7 +22,7 @@ public record Reservations(
   /**
    * A reservation.
    *
-   * @param holder who made it, registered; none if all who are registered hold it
+   * @param holder the registrant that made it; none if all registrants hold it
    */
   public record Held(ReservationType type, Optional<Registrant> holder) {
     public Held {

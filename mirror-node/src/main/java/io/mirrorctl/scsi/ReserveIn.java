@@ -5,7 +5,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.function.Function;
 
-/** PERSISTENT RESERVE IN: tells who is registered and who has reserved the unit. */
+/** PERSISTENT RESERVE IN: reports the unit's registrants and the holder of its reservation. */
 final class ReserveIn {
   static final List<Opcode> COMMANDS =
       List.of(

@@ -100,7 +100,7 @@ final class ReserveOut {
     return ScsiResult.GOOD;
   }
 
-  /** An earlier session of these ports is over, also if its end has not been told yet. */
+  /** An earlier session of these ports is over, even if its end has not been reported yet. */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());
   }

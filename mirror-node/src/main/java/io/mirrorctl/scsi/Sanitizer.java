@@ -22,10 +22,10 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Wipes a unit as its record says, on a thread of its own: whoever asked for it may be gone. It is
- * the only one that uses the device then, as the record keeps all others out, and as of several
- * heads the master does it. What it did is durable before the record counts it, so that another
- * head, or another life of this one, goes on from there.
+ * Wipes a unit as its record says, on a thread of its own: the initiator that asked for it may be
+ * gone. It is the only one that uses the device then, as the record keeps all others out, and as of
+ * several heads the master does it. What it did is durable before the record counts it, so that
+ * another head, or another life of this one, goes on from there.
  *
  * <p>Limits: blocks that are erased lose their storage and read as zeroes, but disks may keep what
  * they held. Only an overwrite writes over that, and not on a disk that never writes in place.
@@ -205,7 +205,7 @@ final class Sanitizer {
     }
   }
 
-  /** Behind its blocks the device keeps what was last written atomically, until the next one. */
+  /** Past its last block the device keeps what was last written atomically, until the next one. */
   private void wipeLastAtomicWrite() throws IOException {
     int most = BlockLimits.ATOMIC * UnitShape.LARGEST_BLOCK;
     int bytes = (int) Math.min(most, unit.device().sizeBytes());

@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
  */
 public interface ScsiCommand {
 
-  /** Who has started a command. */
+  /** The code that has started a command. */
   interface Caller {
     /**
      * Whether the initiator still counts on the command: asked in the moment before it changes
@@ -34,7 +34,7 @@ public interface ScsiCommand {
     long mayWaitFor();
 
     /**
-     * It has ended. Told once, on a thread that must not be kept.
+     * It has ended. Called once, on a thread that must not be blocked.
      *
      * @param result null if {@link #execute} has to do it after all, with the same data
      */
@@ -57,9 +57,9 @@ public interface ScsiCommand {
   long piece();
 
   /**
-   * What goes on behind it if it has ended with GOOD, with more data: to the initiator all this is
-   * one command. Either this is executed next, or the one before is {@linkplain #abort aborted}:
-   * newer writes in the same place wait for that.
+   * What continues this command, with more data, if it has ended with GOOD: to the initiator all
+   * this is one command. Either this is executed next, or the one before is {@linkplain #abort
+   * aborted}: newer writes in the same place wait for that.
    *
    * @return null if it was all, as for nearly every command
    */
@@ -80,8 +80,8 @@ public interface ScsiCommand {
    * Begins it with the next submit of the batch, without waiting for anything.
    *
    * @param data what {@link #takes} asked for, from position 0 to the limit, in an aligned buffer;
-   *     the command's until the end is told; null for none
-   * @param caller is asked and told, unless this returns false
+   *     the command's until the end is reported; null for none
+   * @param caller is asked, and notified of the end, unless this returns false
    * @return false, and nothing has happened, if it has to wait for something, or is not one of
    *     those that begin together: {@link #execute} does it then
    */
@@ -92,7 +92,7 @@ public interface ScsiCommand {
    *
    * @param data as for {@link #start}; may be shorter, if the initiator sends less than the CDB
    *     says
-   * @param caller is asked, and told nothing
+   * @param caller is asked, but never notified
    * @return null if the caller has said that it may not begin: nothing is under way then, and it
    *     can be executed again
    */

@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * Commands by which disks tell of their health. That of a mirror is its node's business: it has no
+ * Commands by which disks report their health. That of a mirror is its node's business: it has no
  * defects, no logs, and a self-test that succeeds.
  */
 final class ScsiDiagnostics {

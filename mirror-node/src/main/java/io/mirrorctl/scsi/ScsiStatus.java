@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi;
 
-/** How a command ended, as initiators are told. */
+/** How a command ended, as reported to initiators. */
 public enum ScsiStatus {
   GOOD(0x00),
   CHECK_CONDITION(0x02),

@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>On its way it is counted in its {@link TaskSet}, so that aborts can wait for it, and then
  * inside the {@link LunState}, so that changes of the record can. It leaves both before its result
- * is told.
+ * is reported.
  */
 final class ScsiTask implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(ScsiTask.class.getName());
@@ -161,8 +161,8 @@ final class ScsiTask implements ScsiCommand {
   }
 
   /**
-   * A command of its own about some of this one's blocks. They end with the same aborts, and the
-   * first one alone tells the initiator what it has yet to hear.
+   * A command of its own about some of this one's blocks. They end with the same aborts, and only
+   * the first piece reports pending unit attentions.
    */
   ScsiTask piece(long from, long count, LongWrites.Place at) {
     UnitAttentions toTell = from == first ? attentions : NO_ATTENTIONS;
@@ -439,7 +439,7 @@ final class ScsiTask implements ScsiCommand {
     }
   }
 
-  /** Who begins it; null if it has to wait. */
+  /** The starter that begins the command; null if it has to wait. */
   private @Nullable Starter tryEnter() {
     LunRecord record = unit().state().tryEnter();
     if (record == null) {
@@ -453,7 +453,7 @@ final class ScsiTask implements ScsiCommand {
       judge(record, attentions);
       return goesToMaster(record) ? ScsiTask::startAtMaster : opcode.starter();
     } catch (Refusal e) {
-      refusal = e; // told by execute
+      refusal = e; // reported by execute
       return null;
     }
   }
@@ -572,7 +572,7 @@ final class ScsiTask implements ScsiCommand {
     return pause() && !tasks.isAborted() ? null : aborted();
   }
 
-  /** It does nothing any more; returns what the initiator is to be told. */
+  /** It does nothing any more; returns the result for the initiator. */
   private ScsiResult end(ScsiResult result) {
     comeBack();
     boolean aborted = state.getAndSet(State.ENDED) == State.ABORTING || tasks.isAborted();
@@ -665,7 +665,7 @@ final class ScsiTask implements ScsiCommand {
     /**
      * Does it.
      *
-     * @param at where it begins, in bytes behind the beginning of the command's range
+     * @param at where it begins, in bytes from the beginning of the command's range
      */
     void run(long at, int length) throws Refusal, IOException;
   }

@@ -10,9 +10,9 @@ import java.util.stream.Stream;
 /**
  * What ends with a session, a reset or a head.
  *
- * @param reserved who has it by RESERVE(6)
- * @param preventing who keeps the medium in
- * @param ejected by whom the medium was taken out, if it is out
+ * @param reserved the session that has the unit by RESERVE(6)
+ * @param preventing the sessions that keep the medium in
+ * @param ejected the session that took the medium out, if it is out
  */
 public record SessionHolds(
     Optional<NexusSession> reserved,

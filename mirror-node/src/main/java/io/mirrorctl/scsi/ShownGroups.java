@@ -52,10 +52,10 @@ final class ShownGroups {
   }
 
   /**
-   * Has all nexuses told what has changed.
+   * Notifies all nexuses of what has changed.
    *
    * @param record that cannot change meanwhile
-   * @param by whose command was the cause, and who knows it by that
+   * @param by the session whose command caused the change, and which therefore knows of it
    */
   void look(LunRecord record, Optional<NexusSession> by) {
     if (groups.by(record).equals(shown.groups)) { // mostly the same list

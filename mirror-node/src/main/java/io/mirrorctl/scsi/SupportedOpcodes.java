@@ -4,7 +4,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 
-/** REPORT SUPPORTED OPERATION CODES: tells of the table by which commands are taken. */
+/** REPORT SUPPORTED OPERATION CODES: reports the table by which commands are accepted. */
 final class SupportedOpcodes {
   static final List<Opcode> COMMANDS =
       List.of(

@@ -8,7 +8,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 
-/** Tells by which heads a unit is reached, and lets initiators choose its master. */
+/** Reports through which heads a unit is reached, and lets initiators choose its master. */
 final class TargetPortGroups {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -118,7 +118,7 @@ final class TargetPortGroups {
         .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
   }
 
-  /** The record with a master by whom all groups are as they are wanted. */
+  /** The record with a master that puts all groups in the wanted states. */
   private static LunRecord next(LunRecord record, List<Wanted> wanted, ScsiTask task)
       throws Refusal {
     PortGroups groups = task.unit().groups();

@@ -10,7 +10,7 @@ import java.util.function.BooleanSupplier;
 /**
  * The commands of one nexus to one unit, as far as they came before the next abort of all.
  *
- * <p>Threading: safe from any thread. A command costs two counts; only who aborts waits.
+ * <p>Threading: safe from any thread. A command costs two counts; only a thread that aborts waits.
  */
 final class TaskSet {
   /**

@@ -34,14 +34,14 @@ final class UnitAttentions {
   private volatile boolean any;
 
   /**
-   * Has the next command told what a change of the unit's record means to a session, unless it was
-   * this one's doing.
+   * Has the next command report what a change of the unit's record means to a session, unless that
+   * session made the change.
    */
   void add(LunRecord old, LunRecord now, NexusSession session) {
     Change change = now.change();
     Registrant who = session.registrant();
     if (change.cause() == Cause.RESET || change.cause() == Cause.START) {
-      add(RESET); // to who asked for it too
+      add(RESET); // also for the session that asked for it
     }
     if (change.isBy(session)) {
       return;
@@ -69,7 +69,7 @@ final class UnitAttentions {
     }
   }
 
-  /** Whether those who stay registered have lost what the old reservation gave them. */
+  /** Whether the remaining registrants have lost what the old reservation gave them. */
   private static boolean isLoss(Optional<Held> old, Optional<Held> now) {
     return old.isPresent()
         && (now.isPresent()
@@ -77,7 +77,7 @@ final class UnitAttentions {
             : old.get().type().forRegistrants());
   }
 
-  /** Has the next command told this; once, however often it happens until then. */
+  /** Has the next command report this; once, however often it happens until then. */
   synchronized void add(int code) {
     if (code >> 8 == RESETS) {
       pending.removeIf(other -> other >> 8 == RESETS);

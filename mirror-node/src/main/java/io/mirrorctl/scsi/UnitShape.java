@@ -8,7 +8,7 @@ import java.util.UUID;
 /**
  * What a unit is, for as long as it exists.
  *
- * @param identity tells it from all other units there are; the same by every path
+ * @param identity distinguishes it from all other units; the same through every path
  * @param name of its array, for people
  * @param blockSize bytes of a block, 512 or 4096
  * @param physicalBlockSize what its storage writes at once, a multiple of the block size

@@ -81,7 +81,7 @@ record UnmapList(List<Range> ranges) {
     void on(long first, long count) throws IOException;
   }
 
-  /** Goes through a part of the list, as if its ranges lay one behind the other. */
+  /** Goes through a part of the list, as if its ranges followed one another without gaps. */
   void part(long from, long count, Action action) throws IOException {
     long start = 0;
     for (Range range : ranges) {

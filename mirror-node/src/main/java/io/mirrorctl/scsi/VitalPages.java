@@ -8,7 +8,7 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.function.BiConsumer;
 
-/** The vital product data that INQUIRY returns: who a unit is, and what it can do. */
+/** The vital product data that INQUIRY returns: a unit's identity, and what it can do. */
 final class VitalPages {
   private static final ImmutableSortedMap<Integer, BiConsumer<ByteBuffer, ScsiTask>> PAGES =
       ImmutableSortedMap.<Integer, BiConsumer<ByteBuffer, ScsiTask>>naturalOrder()
@@ -29,7 +29,7 @@ final class VitalPages {
 
   private static final int PORT_BYTES = 256;
 
-  /** Bytes behind the header of pages that the standards made so long. */
+  /** Bytes after the header, in pages for which the standards set this length. */
   private static final int LONG_PAGE = 0x3c;
 
   private static final int BINARY = 1;

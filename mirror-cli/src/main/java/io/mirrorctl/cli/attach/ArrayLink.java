@@ -144,7 +144,7 @@ final class ArrayLink implements Closeable {
    *
    * @param ways in the order in which they are tried; not empty
    * @param unflushed to be written again by way of each next node
-   * @param changed told each change of the state, by one thread at a time
+   * @param changed called with each change of the state, by one thread at a time
    * @param patience how long it is tried to write something again that the array refuses, and to
    *     make a request that ends each connection
    * @throws IOException if there is none, with what is wrong with the first
@@ -237,11 +237,11 @@ final class ArrayLink implements Closeable {
   }
 
   /**
-   * Has the array flushed. Each node may tell by one failed flush that writes were lost, and the
-   * next one is good. So all is written again before the next one, which can only fail for another
-   * reason. One that takes too long gets twice the time by the next connection. So does the next
-   * flush, as disks may need it each time, until one is fast: who waits long for slow disks waits
-   * as long for a node that is silent.
+   * Has the array flushed. Each node may report lost writes in one failed flush, and its next flush
+   * succeeds. So all is written again before the next one, which can only fail for another reason.
+   * One that takes too long gets twice the time by the next connection. So does the next flush, as
+   * disks may need it each time, until one is fast: a long timeout for slow disks is also a long
+   * wait for a silent node.
    *
    * @return by which node
    */
@@ -336,7 +336,7 @@ final class ArrayLink implements Closeable {
     }
   }
 
-  /** Whether it tells that a connection is of no use any more. */
+  /** Whether the exception shows that a connection is no longer usable. */
   static boolean isOver(IOException e) {
     return switch (DeviceException.kindOf(e)) {
       case GONE, TIMEOUT, VOLATILE_LOSS, CLOSED -> true;
@@ -396,7 +396,7 @@ final class ArrayLink implements Closeable {
     }
   }
 
-  /** Requests that wait fail. The node is told that this host does not come back. */
+  /** Requests that wait fail. The node is notified that this host will not come back. */
   @Override
   public void close() throws IOException {
     NodeConnection last = end("it is detached");

@@ -28,8 +28,8 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * An array that this host has attached, as its process tells in a file, which outlives it if it is
- * killed.
+ * An array that this host has attached, as its process records it in a file. The file remains if
+ * the process is killed.
  *
  * @param process the number of the process, and when it was started
  * @param device none once it has been taken away: what was written is not all durable yet
@@ -114,8 +114,8 @@ public record AttachedArray(
   }
 
   /**
-   * How a process is told from others of its number: by when it was started, since the host was. A
-   * time of day would be another one after the host's clock was set.
+   * Distinguishes a process from others with its number: by its start time, counted from the host's
+   * boot. A time of day would be another one after the host's clock was set.
    */
   static String identity(long pid) {
     String fields;
@@ -134,7 +134,7 @@ public record AttachedArray(
         .filter(handle -> handle.isAlive() && identity(handle.pid()).equals(process));
   }
 
-  /** Who has this may make and take away what the array has on this host; nobody else does. */
+  /** Only the holder of this lock may create and remove what the array has on this host. */
   static Optional<LockFile> lock(String name) throws IOException {
     return LockFile.take(directory(name).resolve("attachment"));
   }
@@ -205,7 +205,7 @@ public record AttachedArray(
   /**
    * Takes away the device.
    *
-   * @param force also if somebody uses it, who gets errors from then on
+   * @param force even if it is in use; its users get errors from then on
    */
   void disconnect(boolean force, Env env) throws IOException {
     via.disconnect(directory(name), device, force, env);

@@ -85,7 +85,7 @@ public final class Attachment implements Closeable {
   private volatile Optional<Path> device = Optional.empty();
   private volatile boolean ending;
 
-  /** Whether this host is told of it. */
+  /** Whether it is recorded in this host's list. */
   private volatile boolean listed;
 
   private Attachment(Request request, LockFile lock, Env env) throws IOException {
@@ -98,8 +98,8 @@ public final class Attachment implements Closeable {
   /**
    * Attaches an array, and mounts it if asked to.
    *
-   * @param begun gets it before anything is made that would stay behind; from then on it can be
-   *     closed, also from other threads, which waits until this has ended
+   * @param begun gets it before anything is made that would need cleaning up; from then on it can
+   *     be closed, also from other threads, which waits until this has ended
    * @throws CommandException if this host has it attached already, or another one has
    */
   public static Attachment start(Request request, Consumer<Attachment> begun, Env env)
@@ -288,7 +288,7 @@ public final class Attachment implements Closeable {
 
   /**
    * What is there gives errors from now on, as if this process had been killed; and so it ends.
-   * Whoever starts it again makes a new device.
+   * Starting it again makes a new device.
    */
   private void deviceEnded(String why) {
     if (device.isPresent() && !ending) {
@@ -350,7 +350,7 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Tells that nothing was lost. What is told from now on is not written down. */
+  /** Signals that nothing was lost. Later reports are not written to the file. */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
     record().deleteFiles();
@@ -366,7 +366,7 @@ public final class Attachment implements Closeable {
         state.trouble());
   }
 
-  /** Says that the device is there, for who started this process. */
+  /** Says that the device is there, for the user or program that started this process. */
   public String readyLine() {
     return "ready name=%s device=%s%s"
         .formatted(

@@ -226,7 +226,8 @@ public enum HostDisk {
   /**
    * Makes the device.
    *
-   * @param whenEnded told why, if the device ends by itself; also while it is taken away
+   * @param whenEnded called with the reason if the device ends by itself; also while it is taken
+   *     away
    */
   abstract Made make(Path directory, BlockDevice array, Consumer<String> whenEnded, Env env)
       throws IOException;
@@ -242,7 +243,7 @@ public enum HostDisk {
    * Takes it away, as far as it is there.
    *
    * @param device empty if nobody knows which one it is
-   * @param force without waiting for who uses it
+   * @param force without waiting for its users
    * @throws CommandException if somebody goes on using it
    */
   abstract void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
@@ -278,7 +279,7 @@ public enum HostDisk {
     return Long.parseLong(Files.readString(sys(device, "size")).strip()) * SectorRange.SECTOR_BYTES;
   }
 
-  /** What the kernel tells of a disk or partition. */
+  /** What the kernel reports about a disk or partition. */
   static Path sys(Path device, String attribute) {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }

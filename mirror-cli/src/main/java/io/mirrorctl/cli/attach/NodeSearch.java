@@ -36,7 +36,7 @@ final class NodeSearch {
 
   /**
    * @param bytes that the array has at least
-   * @param changed told what requests wait for, and that they go on
+   * @param changed called with what requests wait for, and when they continue
    * @param patience how long it is tried to write something again that the array refuses
    */
   NodeSearch(
@@ -206,7 +206,7 @@ final class NodeSearch {
     } catch (IOException e) {
       if (ArrayLink.isOver(e)) {
         throw e;
-      } // else that is for whoever reads there
+      } // other errors are left to the clients that read there
     }
   }
 

@@ -31,7 +31,7 @@ final class NodeWay implements ArrayLink.Way {
         NbdClientConfig.DEFAULT
             .withTls(tls)
             .withTimeouts(CONNECTING, ArrayLink.ANSWERING)
-            .withRetryLimit(Duration.ZERO); // who uses it knows better where to go on
+            .withRetryLimit(Duration.ZERO); // the caller knows better where to continue
     this.self = self;
     this.array = array;
     this.env = env;

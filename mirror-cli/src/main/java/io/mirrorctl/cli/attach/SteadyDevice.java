@@ -67,7 +67,7 @@ final class SteadyDevice implements BlockDevice {
    * Connects by the first way that leads there.
    *
    * @param ways in the order in which they are tried; not empty
-   * @param changed told each change of the state, by one thread at a time
+   * @param changed called with each change of the state, by one thread at a time
    * @throws IOException if there is none, with what is wrong with the first
    */
   static SteadyDevice connect(

@@ -22,7 +22,7 @@ final class UnflushedChanges {
   private final UnflushedData unflushed;
   private final WriteOrder order = new WriteOrder();
 
-  /** One flush at a time, as it could be good while another one is about to tell of a loss. */
+  /** One flush at a time, as a flush could succeed while another is about to report a loss. */
   private final ReentrantLock flushing = new ReentrantLock();
 
   UnflushedChanges(ArrayLink link, UnflushedData unflushed) {

@@ -41,7 +41,7 @@ final class UnflushedData {
   @GuardedBy("this")
   private @Nullable IOException refusal;
 
-  /** Who has all of it; null while no node is connected. */
+  /** The connection whose node has all of the data; null while no node is connected. */
   @GuardedBy("this")
   private @Nullable NodeConnection holder;
 

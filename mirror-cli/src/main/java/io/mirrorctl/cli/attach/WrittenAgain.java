@@ -19,9 +19,9 @@ record WrittenAgain(long bytes, List<UnflushedData.Write> refused, @Nullable IOE
   static final WrittenAgain NOTHING = new WrittenAgain(0, List.of(), null);
 
   /**
-   * Writes all that can be written. What the array has refused before is left to the next flush.
-   * That is also what takes too long, as it would end each connection, and all behind it, which may
-   * take as long.
+   * Writes all that can be written. What the array has refused before is left to the next flush. So
+   * is a write that takes too long, as it would end each connection, and all writes after it, which
+   * may take as long.
    *
    * @throws IOException if the device is {@linkplain ArrayLink#isOver of no use any more}
    */

@@ -42,7 +42,7 @@ final class Requests {
   /** Few requests take longer; another thread waits for those. */
   private static final long PATIENCE_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** Whether the batch has ends left to tell of. */
+  /** Whether the batch has completions left to report. */
   private boolean telling;
 
   /**

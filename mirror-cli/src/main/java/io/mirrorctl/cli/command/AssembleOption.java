@@ -3,8 +3,8 @@ package io.mirrorctl.cli.command;
 import com.google.common.collect.ImmutableList;
 
 /**
- * The value of {@code --assemble}: {@code NAME=DISK,DISK}. In a disk's name a backslash takes the
- * meaning from a comma or backslash behind it; an equals sign has none behind the first.
+ * The value of {@code --assemble}: {@code NAME=DISK,DISK}. In a disk's name a backslash escapes the
+ * comma or backslash after it; only the first equals sign is special.
  *
  * @param disks as they were typed, without the backslashes
  */

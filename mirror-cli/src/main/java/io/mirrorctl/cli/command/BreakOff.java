@@ -12,7 +12,7 @@ import java.util.concurrent.TimeoutException;
 
 /**
  * Lets a check or repair end with what it has found when a signal interrupts the command: the node
- * is told to break it off, and the process stays until that is printed.
+ * is asked to abort it, and the process stays until that is printed.
  */
 final class BreakOff implements AutoCloseable {
   /** Within this time a node that works has answered. */
@@ -51,7 +51,7 @@ final class BreakOff implements AutoCloseable {
 
   @Override
   public void close() {
-    end.cancel(false); // does nothing after an end that was told
+    end.cancel(false); // does nothing if the exit code was already set
     try {
       Runtime.getRuntime().removeShutdownHook(hook);
     } catch (IllegalStateException e) {

@@ -13,7 +13,10 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 
-/** Who says on a member that he has its array in use, or had it; mdadm knows nothing of it. */
+/**
+ * The nodes that claim on a member to use its array, or to have used it; mdadm knows nothing of
+ * claims.
+ */
 final class ClaimReport {
   private ClaimReport() {}
 

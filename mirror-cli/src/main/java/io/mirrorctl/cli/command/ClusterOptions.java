@@ -206,7 +206,7 @@ final class ClusterOptions {
             paths()));
   }
 
-  /** Says who else can change what the cluster keeps. */
+  /** Warns if others can change what the cluster stores. */
   void warn(Console console) {
     listen
         .map(HostAndPort::fromString)

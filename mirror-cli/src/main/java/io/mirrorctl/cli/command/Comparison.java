@@ -86,7 +86,7 @@ final class Comparison {
   /**
    * Does it all.
    *
-   * @param progress is told how many bytes of the array are done
+   * @param progress is called with how many bytes of the array are done
    * @throws IOException if a member cannot be read at all any more
    */
   Result run(LongConsumer progress) throws IOException {

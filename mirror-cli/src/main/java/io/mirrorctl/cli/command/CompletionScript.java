@@ -19,8 +19,8 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Model.PositionalParamSpec;
 
 /**
- * The script that completes command lines: picocli's for commands and options, and behind it what
- * asks the node for names. Which word is the name of what is told by the labels of the parameters.
+ * The script that completes command lines: picocli's for commands and options, followed by code
+ * that asks the node for names. The labels of the parameters determine which word names what.
  */
 final class CompletionScript {
   private static final ImmutableSet<String> ARRAYS = ImmutableSet.of("NAME", "ARRAY");

@@ -24,7 +24,7 @@ import org.jspecify.annotations.Nullable;
  * Runs a shell command for each event, one after the other and in order, with the event on its
  * standard input. It runs beside the stream of events, as a node does not keep a listener that lets
  * it wait: events that find too many before them are only counted, and the command hears how many
- * they were by an event of its own. How a command ends is told and changes nothing.
+ * they were by an event of its own. How a command ends is reported and changes nothing.
  *
  * <p>Threading: any thread.
  */

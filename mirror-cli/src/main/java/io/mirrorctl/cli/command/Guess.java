@@ -8,7 +8,7 @@ import java.util.Set;
 import picocli.CommandLine;
 import picocli.CommandLine.UnmatchedArgumentException;
 
-/** What somebody may have meant who typed a word that does not exist. */
+/** What a user may have meant by a word that does not exist. */
 final class Guess {
   /** What other programs call a command. */
   private static final ImmutableMap<String, String> ELSEWHERE =

@@ -5,7 +5,7 @@ import io.mirrorctl.node.daemon.HttpAddress;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** Where a process tells over HTTP how it is. */
+/** Where a process reports its status over HTTP. */
 final class HttpOption {
   @Option(
       names = "--http",
@@ -26,7 +26,7 @@ final class HttpOption {
     return http.filter(text -> !text.isEmpty()).map(HttpAddress::parse);
   }
 
-  /** Says who else can read it. */
+  /** Warns if other hosts can read it. */
   static void warn(Optional<HttpAddress> address, Console console) {
     address
         .filter(HttpAddress::isOpenToOthers)

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
 
-/** Who has what and who waits for whom, as reports. */
+/** Reports on what is held and by which node, and on what is waiting for what. */
 final class InsightReports {
   private InsightReports() {}
 
@@ -56,7 +56,7 @@ final class InsightReports {
         .build();
   }
 
-  /** Who waits for whom. */
+  /** What is waiting for what. */
   static Report why(Console console, List<Waiter> waiters) {
     Report.Builder report = Report.builder();
     if (!console.isForPeople()) {
@@ -83,7 +83,7 @@ final class InsightReports {
         .build();
   }
 
-  /** Who waits for what, and for how long. */
+  /** What is waiting, for what, and for how long. */
   static String sentence(Waiter waiter) {
     String by =
         waiter

@@ -121,7 +121,10 @@ final class MemberData {
     }
   }
 
-  /** What is read into which piece, whose data begins so many bytes behind the first block. */
+  /**
+   * What is read into which piece, whose data begins so many bytes after the start of the first
+   * block.
+   */
   private record Part(Piece piece, int skipped, BlockSpan span) {}
 
   /** Reads a run of whole blocks; in halves if that fails, to find the blocks that are to blame. */

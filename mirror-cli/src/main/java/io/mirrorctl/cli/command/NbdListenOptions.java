@@ -16,7 +16,7 @@ import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** Whom a process serves that listens for NBD clients, and how it encrypts. */
+/** Which NBD clients a listening process serves, and how it encrypts. */
 final class NbdListenOptions {
   @Option(
       names = "--allow",
@@ -78,7 +78,7 @@ final class NbdListenOptions {
   }
 
   /**
-   * Who may connect; everybody if that is empty.
+   * The addresses that may connect; all if the list is empty.
    *
    * @throws IllegalArgumentException if it cannot be meant
    */

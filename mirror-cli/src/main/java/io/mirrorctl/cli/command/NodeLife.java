@@ -52,7 +52,7 @@ final class NodeLife {
     } catch (IOException | RuntimeException | Error e) {
       if (ending) {
         node.cancel(false);
-        new CountDownLatch(1).await(); // that it did not start is no news to who stopped it
+        new CountDownLatch(1).await(); // it was stopped, so the failed start needs no report
       }
       throw e;
     } finally {
@@ -84,7 +84,7 @@ final class NodeLife {
     end(started, console);
   }
 
-  /** Has this done when the process is to end, after its service manager was told. */
+  /** Has this done when the process is to end, after its service manager was notified. */
   static void onEnd(Runnable end) {
     Runtime.getRuntime()
         .addShutdownHook(

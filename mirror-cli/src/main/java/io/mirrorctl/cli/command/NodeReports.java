@@ -66,7 +66,7 @@ final class NodeReports {
         .build();
   }
 
-  /** Who has which, as in {@code 0 n1, 1 n2}. */
+  /** Which node has which slot, as in {@code 0 n1, 1 n2}. */
   private static String slots(List<ArrayDetail.Slot> slots) {
     return slots.stream()
         .map(slot ->
@@ -194,7 +194,7 @@ final class NodeReports {
   /**
    * All arrays, a line each, as /proc/mdstat has them.
    *
-   * @param diskIo null if the node does not tell
+   * @param diskIo null if the node does not report it
    */
   static Report status(
       Console console,

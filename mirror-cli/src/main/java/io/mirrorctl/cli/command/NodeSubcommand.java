@@ -35,7 +35,7 @@ abstract class NodeSubcommand extends Subcommand {
         socket.map(path -> path.toAbsolutePath().normalize()).orElseGet(ControlSocket::ofNode));
   }
 
-  /** Asks the node, and tells people why if that takes its time. */
+  /** Asks the node, and shows the user why if that takes long. */
   final <A> A ask(Console console, NodeRequest<A> request)
       throws IOException, InterruptedException {
     NodeClient node = node();

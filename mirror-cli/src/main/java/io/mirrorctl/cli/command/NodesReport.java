@@ -12,16 +12,16 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Collectors;
 
-/** The cluster of a node, and who is in it. */
+/** The cluster of a node, and the nodes in it. */
 final class NodesReport {
   private NodesReport() {}
 
   /**
    * The report.
    *
-   * @param fencing empty if the node does not tell
-   * @param quorum empty if the node does not tell
-   * @param away empty if the node does not tell
+   * @param fencing empty if the node does not report it
+   * @param quorum empty if the node does not report it
+   * @param away empty if the node does not report it
    */
   static Report of(
       ClusterMembers members,

@@ -11,8 +11,7 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /**
- * The bytes of a superblock of version 1, right or damaged, for the eyes of somebody who wants to
- * know what happened.
+ * The bytes of a superblock of version 1, right or damaged, for a user investigating what happened.
  *
  * @param block its bytes, little-endian
  * @param deviceSectors size of the device

@@ -81,7 +81,7 @@ abstract class Subcommand implements Callable<Integer> {
     try {
       return a.equals(b) || Files.isSameFile(Path.of(a), Path.of(b));
     } catch (IOException | InvalidPathException e) {
-      return false; // opening them will tell more
+      return false; // opening them will show more
     }
   }
 }

@@ -221,7 +221,7 @@ final class SuperblockReport {
   }
 
   /**
-   * Between superblock area and data, and behind the data. As mdadm counts, the first 36 KiB behind
+   * Between superblock area and data, and after the data. As mdadm counts, the first 36 KiB after
    * the superblock are never free, and of a bitmap it takes one slot, as if that began at the start
    * of the disk.
    */

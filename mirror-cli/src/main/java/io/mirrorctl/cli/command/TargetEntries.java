@@ -108,7 +108,7 @@ final class TargetEntries {
   /**
    * What a command would change.
    *
-   * @param what the key of what the command names behind the target; a single value is that
+   * @param what the key of what the command names after the target; a single value is that
    */
   private TargetChange change(
       TargetSubcommand command, String what, String iqn, ConfigValue value, String key)

@@ -24,7 +24,7 @@ final class TestOption {
     ExitCode look(Console console) throws IOException, InterruptedException;
   }
 
-  /** Whether the exit code is to tell. */
+  /** Whether the exit code has to distinguish a problem from a failure to check. */
   boolean isGiven() {
     return given;
   }

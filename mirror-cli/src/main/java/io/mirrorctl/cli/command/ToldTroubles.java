@@ -5,7 +5,7 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * What people know already, so that a node that is back does not tell it again.
+ * Troubles already shown, so that they are not reported again when a node is back.
  *
  * <p>Threading: one thread.
  */

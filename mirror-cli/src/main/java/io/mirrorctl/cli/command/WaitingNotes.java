@@ -13,13 +13,13 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * While a node carries a command out, tells who waits for it what the node waits for: after two
- * seconds, and whenever that is something else. Closed when the node has answered.
+ * While a node runs a command, shows the waiting user what the node waits for: after two seconds,
+ * and whenever that changes. Closed when the node has answered.
  */
 final class WaitingNotes implements AutoCloseable {
   private static final int SECONDS = 2;
 
-  /** A node that lives has told by then what it knows. */
+  /** A live node has reported what it knows by then. */
   private static final int SILENT_SECONDS = 5;
 
   private final Console console;
@@ -31,7 +31,9 @@ final class WaitingNotes implements AutoCloseable {
     this.node = node;
   }
 
-  /** Begins to wait. Only who watches a terminal is told: scripts may read standard error. */
+  /**
+   * Begins to wait. Notes are shown only to a user at a terminal: scripts may read standard error.
+   */
   static WaitingNotes with(Console console, NodeClient node) {
     var patience = new WaitingNotes(console, node);
     if (console.terminal() && console.isForPeople()) {

@@ -98,7 +98,7 @@ public final class Demo {
     this.env = env;
   }
 
-  /** Tells the story; leaves no process and no file behind except those to be kept. */
+  /** Runs the story; no process and no file remains except those to be kept. */
   public Outcome run(Wish wish) throws IOException, InterruptedException {
     return run(wish, (input, scenes) -> new DemoStory(input, scenes).tell());
   }

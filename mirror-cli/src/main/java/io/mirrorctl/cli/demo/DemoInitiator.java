@@ -92,7 +92,7 @@ final class DemoInitiator implements Closeable {
   /**
    * Logs in.
    *
-   * @param path tells sessions of one initiator apart
+   * @param path distinguishes the sessions of one initiator
    */
   static DemoInitiator login(InetSocketAddress portal, String target, String initiator, int path)
       throws IOException {
@@ -200,7 +200,7 @@ final class DemoInitiator implements Closeable {
     return new Answer(Byte.toUnsignedInt(header.get(3)), sense);
   }
 
-  /** Of fixed format, behind its length. */
+  /** Of fixed format, after its length. */
   private static String sense(ByteBuffer data) {
     return data.remaining() < 16 ? "" : "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
   }

@@ -50,7 +50,7 @@ final class DemoInput implements DemoText, Closeable {
     return bytes;
   }
 
-  /** Fills the buffer from this offset; with zeroes behind the end. */
+  /** Fills the buffer from this offset; with zeroes past the end. */
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
     long at = offset;

@@ -13,7 +13,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A LUN behind several paths, used as multipath does: a command goes by the path that has the
+ * A LUN with several paths, used as multipath does: a command goes through the path that has the
  * fewest. What a path has not answered when it breaks goes by another one, as often as it takes.
  *
  * <p>Threading: any thread; each path carries out one command at a time.

@@ -168,7 +168,7 @@ final class DemoScenes {
     return String.format(Locale.ROOT, "%.1f s", millis / 1000.0);
   }
 
-  /** Tells what has been proved now. */
+  /** Shows what has been proved now. */
   @FormatMethod
   void step(@FormatString String text, Object... arguments) {
     steps++;

@@ -16,7 +16,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.OptionalLong;
 
-/** One telling, with its characters; each step says what it has proved. */
+/** One run of the story, with its characters; each step says what it has proved. */
 final class DemoStory {
   /** So long a recovery takes that somebody watches. */
   private static final int SECONDS_TO_WATCH = 2;

@@ -79,7 +79,7 @@ public record Console(
     return format == Format.TEXT;
   }
 
-  /** Tells people how far long work is; close it when the work ends. */
+  /** Shows the user the progress of long work; close it when the work ends. */
   public Progress progress(Env env) {
     return new Progress(err, terminal, env.ticker());
   }
@@ -89,14 +89,14 @@ public record Console(
     return new ByteProgress(progress(env), task, totalBytes, env.ticker());
   }
 
-  /** Tells people something that is no result. */
+  /** Shows the user something that is not a result. */
   @FormatMethod
   public void note(@FormatString String text, Object... arguments) {
     err.println(PREFIX + "note: " + PlainText.of(text.formatted(arguments)));
     err.flush();
   }
 
-  /** Tells people why the command failed. */
+  /** Shows the user why the command failed. */
   public void fail(Failure failure) {
     err.println(PREFIX + failure.text());
     err.flush();

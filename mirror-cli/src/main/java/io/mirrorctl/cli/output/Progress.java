@@ -6,8 +6,8 @@ import java.io.PrintWriter;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Tells people how far long work is: a bar that is drawn anew on one line of a terminal, elsewhere
- * one line for every tenth. Work that takes less than 2 s shows nothing.
+ * Shows the user the progress of long work: a bar that is drawn anew on one line of a terminal,
+ * elsewhere one line for every tenth. Work that takes less than 2 s shows nothing.
  *
  * <p>Threading: one thread at a time.
  */
@@ -89,7 +89,7 @@ public final class Progress implements AutoCloseable {
     shownAt = ticker.read();
   }
 
-  /** No more is to be told, whether the end was reached or not. */
+  /** Ends the reporting, whether the end was reached or not. */
   @Override
   public void close() {
     if (!shown.equals(latest)) {

@@ -151,7 +151,7 @@ public abstract class ArrayNodes implements AutoCloseable {
                   member.name().equals(name) && member.incarnation() == incarnation.number)
           || detail(asked).slots().stream().noneMatch(slot -> slot.node().equals(name));
     } catch (IOException e) {
-      return false; // who knows
+      return false; // unknown
     }
   }
 
@@ -173,7 +173,7 @@ public abstract class ArrayNodes implements AutoCloseable {
     await("all nodes share the array", this::isSharedByAll);
   }
 
-  /** One that was cut off may tell for a while what was so before, but then the others do not. */
+  /** A node that was cut off may report stale state for a while, but then the others do not. */
   private boolean isSharedByAll() throws InterruptedException {
     for (int node = 0; node < count(); node++) {
       if (!sharesWith(node, count()) || !isServedBy(node)) {
@@ -183,7 +183,7 @@ public abstract class ArrayNodes implements AutoCloseable {
     return true;
   }
 
-  /** A node tells of an array a moment before clients can connect to it. */
+  /** A node reports an array a moment before clients can connect to it. */
   private boolean isServedBy(int node) {
     try (NbdDevice _ = open(node)) {
       return true;

@@ -97,7 +97,7 @@ public abstract class RovingClient implements AutoCloseable {
     }
     try (visit) {
       if (!nodes.incarnation(host.node()).equals(Optional.of(host))) {
-        return; // who knows which of its lives this connection belongs to; nothing was sent
+        return; // unknown which incarnation this connection belongs to; nothing was sent
       }
       var working = CompletableFuture.supplyAsync(() -> work(visit), env.io());
       long since = env.millis();

@@ -28,7 +28,7 @@ final class SoakFaults {
   private final Map<Integer, Incarnation> lives = new HashMap<>();
   private int takeovers;
 
-  /** What happens, as it is told. */
+  /** What happens, as it is reported. */
   enum Fault {
     NODE_KILLED,
     TWO_NODES_KILLED,
@@ -177,7 +177,7 @@ final class SoakFaults {
       return cluster.detail(node).members().stream()
           .anyMatch(member -> member.path().equals(disk) && member.state().equals("in-sync"));
     } catch (IOException e) {
-      return true; // who knows
+      return true; // unknown
     }
   }
 
@@ -224,7 +224,7 @@ final class SoakFaults {
       }
       return true;
     } catch (IOException e) {
-      return false; // who was just put out may have learned of it only now
+      return false; // a node that was just ejected may have learned of it only now
     }
   }
 

@@ -78,8 +78,8 @@ record Absentees(List<Placed> placed, Superblock freshest, ImmutableSortedSet<In
 
   /**
    * Whether each of several roles has its member, in sync and no replacement. Then no disk went on
-   * without them: who is taken out is told by the superblocks of those that stay, and the last one
-   * in sync stays.
+   * without them: the superblocks of the remaining members record each removal, and the last
+   * in-sync member stays.
    */
   private boolean isWhole() {
     long held =

@@ -157,7 +157,7 @@ final class AlignedRequests {
 
   /**
    * Makes the range read as zeroes, whatever the members can do by now: they must stay equal, and
-   * clients that were told of discards may take what they discarded for zeroes.
+   * clients that were offered discards may assume that discarded ranges read as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     data.checkRequest(offset, length);
@@ -178,7 +178,7 @@ final class AlignedRequests {
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 
-  /** A request that is not aligned is told that data may be everywhere. */
+  /** For an unaligned request, reports that data may be everywhere. */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     data.checkRequest(offset, length);
     return data.isAligned(offset, length)

@@ -54,7 +54,7 @@ public interface ArrayControl {
 
   /**
    * Another node is about to give the array another size: {@link #settle} follows. Until then, or
-   * until it is {@link #withdraw withdrawn}, no write begins behind the new end.
+   * until it is {@link #withdraw withdrawn}, no write begins past the new end.
    *
    * @return the number of a member that is too small here, if one is
    * @throws IOException if this node cannot follow for another reason
@@ -116,7 +116,7 @@ public interface ArrayControl {
   Held hold(Set<Integer> failing, boolean again);
 
   /**
-   * What a node tells of its own I/O when it is held.
+   * What a node reports about its own I/O when that I/O is held.
    *
    * @param failing numbers of further members that fail there
    * @param missed whether a write has not reached every member, as in {@link
@@ -140,12 +140,12 @@ public interface ArrayControl {
    * After a node died in the middle of a change, between hold and resume on all nodes: reads all
    * superblocks, and makes what the freshest says durable on all members with higher events.
    *
-   * @param failing numbers of members that a node has told to have failed there
+   * @param failing numbers of members that a node has reported as failed on that node
    * @return empty, with nothing done, if no other member has all data
    */
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
-  /** As {@link ClusterPort.SetChange#conclude}, behind {@link #agree}. */
+  /** As {@link ClusterPort.SetChange#conclude}, after {@link #agree}. */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
   /**
@@ -162,8 +162,8 @@ public interface ArrayControl {
   void adopt(int slot) throws IOException;
 
   /**
-   * Finishes the atomic write that the node of a slot had begun when it died; behind {@link #adopt}
-   * of the slot, and while no node can begin to copy.
+   * Finishes the atomic write that the node of a slot had begun when it died. Called after {@link
+   * #adopt} of the slot, and while no node can begin to copy.
    *
    * @param gone the slots of all nodes that are dead: they copy nothing any more
    * @throws IOException if that is not possible now, for example because another node copies there
@@ -177,8 +177,8 @@ public interface ArrayControl {
   void expect();
 
   /**
-   * Something older may have been written over what the members tell: makes this node's own slot
-   * durable on all of them once more.
+   * Makes this node's own slot durable on all members again, as something older may have
+   * overwritten their metadata.
    *
    * @param superblocks the slot whose node writes the superblocks, too, as they are. Nobody changes
    *     the set of members meanwhile

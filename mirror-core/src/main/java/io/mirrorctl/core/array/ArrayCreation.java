@@ -40,7 +40,7 @@ public final class ArrayCreation {
   /**
    * What is wanted.
    *
-   * @param setName the array's name as the superblocks tell it, at most 31 bytes
+   * @param setName the array's name as the superblocks record it, at most 31 bytes
    * @param members disks with a role, in the order of the roles
    * @param vacant roles that no disk has yet, as with mdadm's word {@code missing}
    * @param spares disks without

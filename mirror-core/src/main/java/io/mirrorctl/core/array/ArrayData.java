@@ -252,7 +252,7 @@ final class ArrayData {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
-      return List.of(new BlockDevice.Extent(length, false, false)); // who reads it finds out
+      return List.of(new BlockDevice.Extent(length, false, false)); // a read will find out
     }
     for (ReaderChoice.Part part : parts) {
       all.addAll(extents(part));
@@ -264,7 +264,7 @@ final class ArrayData {
     return all;
   }
 
-  /** A member that cannot tell is taken to hold data everywhere. */
+  /** A member that cannot report its extents is assumed to hold data everywhere. */
   private List<BlockDevice.Extent> extents(ReaderChoice.Part part) throws IOException {
     gate.enter();
     try {
@@ -420,10 +420,10 @@ final class ArrayData {
   }
 
   /**
-   * The array's sectors in this range, which may end in the last sector's unit, behind the array.
-   * Looked at again here, as the array may have become smaller since the request came.
+   * The array's sectors in this range, which may end in the last sector's unit, past the array's
+   * end. Looked at again here, as the array may have become smaller since the request came.
    *
-   * @param end where the array ends for who asks
+   * @param end where the array ends for the caller
    */
   private SectorRange insideArray(long offset, long length, long end) throws DeviceException {
     SectorRange range = SectorRange.coveringBytes(offset, length);

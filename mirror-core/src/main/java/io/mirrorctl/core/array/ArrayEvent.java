@@ -60,7 +60,7 @@ public sealed interface ArrayEvent {
   /** The array was stopped. */
   record Stopped() implements ArrayEvent {}
 
-  /** Told of every event, on the thread that caused it: must return soon and never call back. */
+  /** Called for every event, on the thread that caused it: must return soon and never call back. */
   @FunctionalInterface
   interface Listener {
     void happened(ArrayEvent event);

@@ -12,14 +12,13 @@ import java.util.Optional;
  * @param run start although members are missing that the freshest superblock expects
  * @param force take disks on which something may be younger than their superblocks, and erase it;
  *     take a clustered array for this node alone; other nodes must not have it. On a shared array:
- *     take it although the members tell that somebody else has it, if that one gives no sign of
- *     life
+ *     take it although the members record another owner, if that owner is inactive
  * @param readPolicy which member reads go to
  * @param maxReadErrors a member with more read errors than that, since assembly, is failed
- * @param claimedBy the name of the node as the members of a clustered array are to tell it to
- *     others while this node has the array for itself; then the array is refused, in spite of
- *     force, while others tell that they have it. Empty: they tell nothing, and nobody is asked. A
- *     shared array has it from its {@link ClusterPort}
+ * @param claimedBy the node name that the members of a clustered array record for others while this
+ *     node has the array for itself. The array is then refused, even with force, while others claim
+ *     it. Empty: no claim is written or checked. A shared array gets the name from its {@link
+ *     ClusterPort}
  * @param diskTimeout how long a member may answer nothing before the array goes on without it, as
  *     after an error; zero: for ever. The last in-sync member is waited for in any case
  */

@@ -15,9 +15,9 @@ import java.util.UUID;
 /**
  * Whether an array has a {@link RedoArea}, which is the end of it and hidden from clients.
  *
- * <p>What lies there counts as long as the superblocks say that who wrote them {@linkplain
- * Superblocks#keepsRedo keeps} it. Every program writes them before it writes data; so nobody who
- * does not know of the area has written anything then.
+ * <p>Its content is valid as long as the superblocks say that their writer {@linkplain
+ * Superblocks#keepsRedo keeps} the area. Every program writes them before it writes data, so no
+ * program unaware of the area has written anything then.
  */
 public final class ArrayRedo {
   private static final System.Logger LOG = System.getLogger(ArrayRedo.class.getName());
@@ -204,7 +204,7 @@ public final class ArrayRedo {
         cluster.redo(ClusterPort.RedoUse.NONE);
       }
     }
-    keep(true); // if that fails, still nobody gets in who does not know of the area
+    keep(true); // even if that fails, nodes unaware of the area cannot join
     if (data.wholeBytes() != bytes) { // from here on it cannot change
       erase();
       throw ArrayException.failed("the size of the array has changed meanwhile; try again");

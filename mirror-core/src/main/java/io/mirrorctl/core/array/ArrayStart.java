@@ -45,7 +45,7 @@ final class ArrayStart {
     if (assembly.isAnyOlder()) {
       recordFilling();
     }
-    if (options.force()) { // only now: it tells which disks have to be filled
+    if (options.force()) { // only now: it shows which disks have to be filled
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
       }
@@ -56,7 +56,7 @@ final class ArrayStart {
     }
     Optional<LateEffects> late = cluster.late();
     if (late.filter(LateEffects::metadata).isPresent()) {
-      long events = members.current().events(); // no slot tells for sure what was cleared below
+      long events = members.current().events(); // no slot shows for sure what was cleared below
       array
           .bitmap()
           .updateHeader(header ->
@@ -76,9 +76,8 @@ final class ArrayStart {
   }
 
   /**
-   * Records which members are filled: their slots tell of their older state only until something is
-   * written there. A member that is not at hand may tell something else with the events that there
-   * are.
+   * Records which members are filled: their slots show their older state only until something is
+   * written there. An absent member may record something else with the current events.
    */
   private void recordFilling() throws IOException {
     MemberSet set = members.current();

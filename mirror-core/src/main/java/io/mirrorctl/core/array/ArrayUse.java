@@ -91,13 +91,13 @@ final class ArrayUse {
     return ClaimArea.of(own, SlotStorage.area(own, bitmap.geometry(), slots));
   }
 
-  /** Only one that no cluster tells to halt. */
+  /** Only for an array that no cluster halts. */
   private void halt(String reason) {
     array.control().halt(reason);
     array.happened(new ArrayEvent.Overruled(reason));
   }
 
-  /** The same, as somebody else has changed its members; claims tell who. */
+  /** The same, as another owner has changed its members; the claims show which owner. */
   void taken(String reason) {
     claims.ifPresent(OwnershipClaims::lookNow);
     if (claims.filter(OwnershipClaims::isOverruled).isEmpty()) {

@@ -22,9 +22,9 @@ import java.util.Locale;
 import java.util.function.IntPredicate;
 
 /**
- * What the disks say when an array is assembled: who its members are, and the state of its bitmap.
- * Bits are taken from in-sync members only, and from all of them: one bit too many costs a copy,
- * one too few costs data.
+ * What the disks say when an array is assembled: which disks are its members, and the state of its
+ * bitmap. Bits are taken from in-sync members only, and from all of them: one bit too many costs a
+ * copy, one too few costs data.
  */
 final class Assembly {
   private static final int MAX_MEMBERS = 8;
@@ -71,7 +71,8 @@ final class Assembly {
 
   /**
    * Reads the disks for the node of this port: alone it answers for all slots, beside others for
-   * its own. Without others to tell, a clustered array is refused unless the options say otherwise.
+   * its own. Without other nodes to notify, a clustered array is refused unless the options say
+   * otherwise.
    *
    * @param name of the array, by which its disks are known among those of others, if it is to start
    *     whatever is missing
@@ -185,7 +186,8 @@ final class Assembly {
   }
 
   /**
-   * After a crash while the kind changed the members tell of both: the newest superblocks count.
+   * After a crash during a change of kind, the members record both kinds: the newest superblocks
+   * count.
    */
   private static BitmapKind kind(AssemblyPlan plan) {
     BitmapKind kind = BitmapKind.NONE;
@@ -201,7 +203,7 @@ final class Assembly {
     return kind;
   }
 
-  /** Whether it has a bitmap of which a node was to tell it that died before. */
+  /** Whether the disk has a bitmap that a node died before recording in the disk's superblock. */
   private static boolean isUntold(Candidate candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     return freshest.has(Feature.BITMAP_OFFSET)
@@ -249,7 +251,7 @@ final class Assembly {
     return first == null ? null : first.toBuilder().eventsCleared(cleared).build();
   }
 
-  /** The bits of a slot that no in-sync member can tell may be any. */
+  /** If no in-sync member can supply the bits of a slot, they may have any value. */
   private static boolean areUsable(
       IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
     for (int slot = 0; slot < header.slots(); slot++) {

@@ -14,8 +14,8 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * Who of the disks at hand is what in the array, decided from their superblocks alone. Pure: reads
- * and writes nothing.
+ * What each available disk is in the array, decided from their superblocks alone. Pure: reads and
+ * writes nothing.
  *
  * <p>Source of the rules: mdadm's Assemble.c and the kernel's super_1_validate; stricter where two
  * halves of an array went on alone.
@@ -41,7 +41,7 @@ record AssemblyPlan(
 
   /**
    * Whether nobody has written data since a superblock said that {@linkplain Superblock#keepsRedo
-   * atomic writes are kept}: who does not know of them has written all superblocks before.
+   * atomic writes are kept}: a program unaware of them writes all superblocks first.
    */
   boolean keepsRedo() {
     return placed.stream()
@@ -97,7 +97,7 @@ record AssemblyPlan(
 
   /**
    * The same with other states and notices; unchanged if each disk was to be filled from another
-   * one, as nothing can be told then.
+   * one, as nothing can be concluded then.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -175,8 +175,8 @@ record AssemblyPlan(
 
   /**
    * A disk that knows of no role of its own. If it was let go of its number is called faulty; Linux
-   * forgets that, and may have given the number to another disk: then events decide. Linux leaves
-   * spares behind, so of an array that one host uses one without a role stays a spare.
+   * forgets that, and may have given the number to another disk: then events decide. Linux lets the
+   * events of spares lag, so in an array that one host uses, a disk without a role stays a spare.
    */
   private static Placed roleless(Candidate candidate, Superblock freshest) {
     Superblock own = candidate.superblock();

@@ -25,7 +25,7 @@ final class BadSectors extends DeviceException {
     this.sectors = sectors.inUnitsOf(BadBlocks.PIECE_SECTORS).and(BadBlockLog.of(array));
   }
 
-  /** Those that a failed operation tells of; empty if it failed as a whole. */
+  /** The sectors that a failed operation reports; empty if it failed as a whole. */
   static BadBlockLog of(Legs.Failure failure) {
     return failure.cause() instanceof BadSectors bad ? bad.sectors : BadBlockLog.EMPTY;
   }

@@ -14,7 +14,7 @@ import java.io.IOException;
 /**
  * Another bitmap on the members of an array that is being stopped. An array that has a bitmap loses
  * it first, and gets the other one at its next stop: the two would lie in the same place. The slots
- * are written before the superblocks that tell of them, which decide.
+ * are written before the superblocks that refer to them; the superblocks decide.
  */
 final class BitmapChange {
   private final NextBitmap next;
@@ -79,7 +79,7 @@ final class BitmapChange {
   }
 
   /**
-   * Writes the slots of a member, and has its superblock tell of them when it is written next.
+   * Writes the slots of a member, and makes its superblock refer to them from its next write on.
    *
    * @param clean whether all members are equal; else every bit of the first slot is set
    */

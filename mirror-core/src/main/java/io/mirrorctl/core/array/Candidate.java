@@ -86,7 +86,7 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
   }
 
   /**
-   * What speaks for somebody who may have taken the disk since the array let go of it, for people.
+   * Evidence, for people, that another owner may have taken the disk since the array released it.
    *
    * @param inSync members of the array as it is now
    */
@@ -120,7 +120,7 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
         && Math.abs(other.superblock.events() - superblock.events()) <= 1;
   }
 
-  /** Erases what tells of a later owner, who may have taken the disk since it was a member. */
+  /** Erases the signs of a later owner that may have taken the disk since it was a member. */
   void eraseLaterOwner() throws IOException {
     if (LaterOwner.find(device, metadata).isPresent() || UnnamedData.isOn(copy())) {
       LaterOwner.erase(device, metadata);

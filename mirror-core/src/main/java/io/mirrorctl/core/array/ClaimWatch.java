@@ -14,10 +14,10 @@ import java.util.UUID;
 import java.util.function.LongSupplier;
 
 /**
- * Tells claims of others that live from those that their owners left behind: a claim lives if its
- * block has changed since it was seen first, and is silent if it has not for longer than three of
- * the intervals it tells. Of the time between two looks one interval counts at most: if this host
- * or the disk stood still, the owner may not have been able to write either.
+ * Distinguishes other owners' live claims from abandoned ones. A claim is live if its block has
+ * changed since it was first seen. It is silent if the block has not changed for longer than three
+ * of the intervals that it records. Of the time between two looks one interval counts at most: if
+ * this host or the disk stood still, the owner may not have been able to write either.
  *
  * <p>Threading: any thread.
  */
@@ -48,7 +48,7 @@ final class ClaimWatch {
   enum Sight {
     /** Nobody of another ensemble holds it. */
     NOTHING,
-    /** Somebody does, who may live. */
+    /** Somebody does, and may be alive. */
     UNKNOWN,
     /** Somebody does, and writes it. */
     LIVING,
@@ -72,8 +72,8 @@ final class ClaimWatch {
   /**
    * Looks at the blocks of a member; says of each slot what is known now.
    *
-   * @param asked when it was begun to read them, by {@link #now}: they may not tell of the time
-   *     since
+   * @param asked when the read of the blocks began, by {@link #now}: they may not show later
+   *     changes
    */
   synchronized List<Sight> look(UUID member, long asked, List<ClaimRead> blocks) {
     Sight[] sights = new Sight[blocks.size()];
@@ -103,7 +103,7 @@ final class ClaimWatch {
     return silent > patience(read) ? Sight.SILENT : Sight.UNKNOWN;
   }
 
-  /** Whether the block is of somebody who may not use the array together with this node. */
+  /** Whether the block belongs to an owner that must not use the array together with this node. */
   boolean isForeign(ClaimRead read) {
     return switch (read) {
       case ClaimRead.Valid(ClaimBlock block) ->
@@ -113,7 +113,7 @@ final class ClaimWatch {
     };
   }
 
-  /** Whether the block is held by somebody who may use the array together with this node. */
+  /** Whether the block is held by an owner that may use the array together with this node. */
   boolean isHeldByOwn(ClaimRead read) {
     return read instanceof ClaimRead.Valid(ClaimBlock block)
         && block.isHeld()
@@ -138,7 +138,7 @@ final class ClaimWatch {
   /**
    * Waits until it is worth another look.
    *
-   * @param whether what the looks are to tell, for who interrupts them
+   * @param whether what the looks are to find out, for the message on an interrupt
    */
   static void rest(Env env, String whether) throws InterruptedIOException {
     try {

@@ -112,8 +112,8 @@ public interface ClusterPort {
   Permit beginRepair() throws IOException, InterruptedException;
 
   /**
-   * In whose name a clustered array is taken into use, as its members are told; empty if they are
-   * told nothing.
+   * In whose name a clustered array is taken into use, as recorded on its members; empty if nothing
+   * is recorded there.
    */
   default Optional<Claimant> claimant() {
     return Optional.empty();
@@ -204,7 +204,7 @@ public interface ClusterPort {
      */
     Optional<BitmapGeometry> resized();
 
-    /** A node says no: nothing is changed, and the caller is told why. */
+    /** A node says no: nothing is changed, and the caller gets the reason. */
     void refused(int slot, String reason);
 
     /** On a node this member has no room for the array's new size; else as {@link #refused}. */
@@ -216,12 +216,12 @@ public interface ClusterPort {
     /** Stops this node's member I/O; returns when none is in flight. */
     void hold();
 
-    /** Other nodes have found these members failing too; told between hold and commit. */
+    /** Other nodes have found these members failing too; called between hold and commit. */
     void alsoFailing(Set<Integer> numbers);
 
     /**
      * A write on another node has not reached every member since the change before, whether that
-     * node is failing one for it or the client got the error; told between hold and commit. So no
+     * node is failing one for it or the client got the error; called between hold and commit. So no
      * member becomes in sync by this change: it could show what was there before the write.
      */
     void missed();
@@ -237,8 +237,8 @@ public interface ClusterPort {
 
     /**
      * All nodes go by the change, and hold their I/O still: lets the superblocks say which members
-     * are out. Until then they tell a node that starts without the others that those may have gone
-     * on.
+     * are out. Until then they show a node that starts without the other members that those members
+     * may have gone on.
      *
      * @return empty if that is done; else a member failed on the way, and what all nodes have to go
      *     by before this is called again
@@ -307,12 +307,13 @@ public interface ClusterPort {
   /** The right to copy data between members. */
   interface Permit extends AutoCloseable {
     /**
-     * Tells all nodes which windows are copied from now on, in place of those told before; returns
-     * when no other node writes in their parts. By one thread at a time.
+     * Announces to all nodes which windows are copied from now on, replacing those announced
+     * before; returns when no other node writes in their parts. By one thread at a time.
      *
-     * @param windows at most two, not overlapping; of two the first is one that was told before
-     * @throws IOException if perhaps not all nodes know: nothing may be copied that they were not
-     *     told before
+     * @param windows at most two, not overlapping; of two the first is one that was announced
+     *     before
+     * @throws IOException if perhaps not all nodes know: nothing may be copied that was not
+     *     announced to them before
      */
     void announce(List<Window> windows) throws IOException;
 

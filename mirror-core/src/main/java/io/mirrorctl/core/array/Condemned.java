@@ -108,7 +108,7 @@ final class Condemned {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
-  /** Another node has made this set, which tells of some. */
+  /** Another node has made this set, which records some of the verdicts. */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
     boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));

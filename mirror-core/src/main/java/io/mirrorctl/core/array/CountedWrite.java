@@ -72,7 +72,7 @@ final class CountedWrite {
     }
   }
 
-  /** Counts it out, and tells people. */
+  /** Counts it out, and reports the failure. */
   void failed(IOException cause) {
     account.events.accept(new ArrayEvent.WriteFailed(range, cause.getMessage()));
     end(false);

@@ -25,8 +25,8 @@ import java.util.Optional;
 
 /**
  * Makes an incoming disk ready to join a running array: bitmap slots and bad-block log are written
- * here, the superblock by the change that takes the disk in. Of a shared array other nodes have to
- * find the disk before: for them it gets a superblock that tells of no member, an
+ * here, the superblock by the change that takes the disk in. In a shared array, other nodes have to
+ * find the disk first: for them it gets a superblock that lists no member, an
  * <em>announcement</em>, which is taken back if the disk does not become a member.
  */
 final class DiskPreparation {
@@ -293,7 +293,7 @@ final class DiskPreparation {
   }
 
   /**
-   * Whether every change since this disk was left behind still has its bit, and the disk held
+   * Whether every change since this disk dropped out still has its bit, and the disk held
    * everything before.
    *
    * @param traces with which it comes back
@@ -318,7 +318,7 @@ final class DiskPreparation {
         && own
         && candidate.superblock().size() == array.memberSet().sizeSectors()
         && candidate.superblock().events() >= array.eventsCleared()
-        && traces.isCoveredNow( // it may be an older state of the disk that was left behind
+        && traces.isCoveredNow( // it may be an older state of the disk that dropped out
             candidate, Candidate.read(array.memberSet().inSync().getFirst().member().device()));
   }
 
@@ -341,7 +341,7 @@ final class DiskPreparation {
             WriteOption.ONLY_DURABLE);
   }
 
-  /** What this disk had in flight when it was left behind is copied over too. */
+  /** What this disk had in flight when it dropped out is copied over too. */
   private void adoptBits(Candidate candidate) throws IOException {
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
     try {

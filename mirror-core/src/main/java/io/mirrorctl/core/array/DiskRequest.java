@@ -14,8 +14,8 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One request to a disk. It is over for whoever waits for it when the disk has answered, or when it
- * is {@linkplain #leave left}; its buffer is free only when the disk has answered.
+ * One request to a disk. It is over for the waiter when the disk has answered, or when it is
+ * {@linkplain #leave left}; its buffer is free only when the disk has answered.
  */
 class DiskRequest extends Pulse.Sent implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
@@ -97,7 +97,7 @@ class DiskRequest extends Pulse.Sent implements Runnable {
     ended(thrown);
   }
 
-  /** On the thread that tells of ends, which must not be kept. */
+  /** Runs on the thread that delivers completions, which must not block. */
   void ended(Transfer.Outcome outcome) {
     switch (outcome) {
       case Transfer.Failed(DeviceException cause) -> ended(cause);
@@ -153,7 +153,7 @@ class DiskRequest extends Pulse.Sent implements Runnable {
     }
   }
 
-  /** It is over for whoever waits for it. */
+  /** The request is over for the waiter. */
   void tell() {
     over.countDown();
   }

@@ -21,9 +21,9 @@ import java.util.function.Predicate;
 
 /**
  * What is sent to one disk, until it has returned. When the disk is {@linkplain #giveUp given up},
- * whoever waits gets an error at once, and the requests are left to themselves: what they write may
- * reach the disk at any later time. So the disk is not {@linkplain #takeBack taken back} before
- * they have returned.
+ * all waiters get an error at once, and the requests are abandoned: what they write may reach the
+ * disk at any later time. So the disk is not {@linkplain #takeBack taken back} before they have
+ * returned.
  *
  * <p>Threading: any thread. A request runs on a thread of {@link Env#io}, which it keeps until the
  * device answers; as no new ones are sent to a device that was given up, those are no more than its
@@ -105,7 +105,7 @@ final class DiskRequests {
     return pulse.left(request);
   }
 
-  // ---- for who sends them
+  // ---- for senders of requests
 
   /** The request's buffer is released if it fails, in time. */
   void run(DiskRequest request) throws IOException {
@@ -168,13 +168,13 @@ final class DiskRequests {
     try {
       sent.run(); // first: what the batch has stays there if anything is thrown
       return start.test(new Sending(kind, request));
-    } catch (RuntimeException | Error e) { // no memory, say; a thread will tell
+    } catch (RuntimeException | Error e) { // no memory, say; a retry on a thread will show
       LOG.log(Level.WARNING, "{0}: a request was not started: {1}", disk(), e);
       return false;
     }
   }
 
-  /** A request as the device is told of it: not begun if nobody waits for it any more. */
+  /** A request as the device sees it: not begun if nobody waits for it any more. */
   private static final class Sending extends Transfer.Passed {
     private final DiskRequest request;
 
@@ -220,7 +220,7 @@ final class DiskRequests {
     if (givenUp == null && begin(request, request.transfer(), start)) {
       return true;
     }
-    boolean told = !withdraw(request); // by who has given the device up meanwhile
+    boolean told = !withdraw(request); // by a thread that gave the device up meanwhile
     request.releaseBuffer();
     return told;
   }

@@ -134,7 +134,7 @@ final class DiskReturn {
   /** The same; refuses any other disk. */
   Candidate checkFormerMember(BlockDevice device) throws IOException {
     Optional<Candidate> former = formerMember(device);
-    if (former.isEmpty()) { // its superblock may be gone, or tell of more than the disk has
+    if (former.isEmpty()) { // its superblock may be gone, or describe more than the disk has
       throw ArrayException.failed(
           "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
               .formatted(device.name(), ForeignData.find(device).orElse("no data")));

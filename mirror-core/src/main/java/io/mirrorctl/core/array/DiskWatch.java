@@ -22,7 +22,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 final class DiskWatch {
   private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
-  /** When somebody waits who must not wait for long: as a sleeping disk needs to wake up. */
+  /** The limit when a waiter must not wait long: the time a sleeping disk needs to wake up. */
   static final long HURRIED_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /** A node that keeps others waiting for 35 s is ejected. */

@@ -10,13 +10,13 @@ import java.util.List;
 import java.util.Set;
 import java.util.stream.IntStream;
 
-/** Parts of an array that went on without each other, told from their superblocks alone. */
+/** Parts of an array that went on without each other, detected from their superblocks alone. */
 final class Halves {
   private Halves() {}
 
   /**
    * Refuses two groups of members that each went on without the other: both may hold acknowledged
-   * writes, and no counter can tell which are wanted.
+   * writes, and no counter shows which are wanted.
    */
   static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
     String current =
@@ -52,9 +52,9 @@ final class Halves {
   }
 
   /**
-   * Whoever is in use, and those whom one of them may have left behind: a member is only ever left
-   * behind by another one that it knew, so one that knows none went on by itself. A member that is
-   * not at hand gets the benefit of the doubt.
+   * The members in use, and those that one of them may have dropped. A member is only ever dropped
+   * by another one that it knew, so one that knows none went on by itself. A member that is not at
+   * hand gets the benefit of the doubt.
    */
   private static Set<Candidate> connected(List<AssemblyPlan.Placed> placed) {
     Set<Candidate> connected = new HashSet<>();
@@ -79,8 +79,8 @@ final class Halves {
   }
 
   /**
-   * Whether the freshest one tells of a change without this disk that never came to its end, and
-   * this one of an array without the freshest: its events may be lower all the same, as a change
+   * Whether the freshest superblock records an unfinished change without this disk, and this disk's
+   * records an array without the freshest disk. This disk's events may still be lower, as a change
    * may take several attempts.
    */
   private static boolean wentOnInstead(Superblock own, Superblock freshest) {
@@ -88,7 +88,7 @@ final class Halves {
         && own.roleOf(freshest.devNumber()) >= own.raidDisks();
   }
 
-  /** The numbers of the members that a superblock tells of beside its own disk. */
+  /** The numbers of the members that a superblock lists besides its own disk. */
   private static IntStream otherMembers(Superblock own) {
     return IntStream.range(0, own.devRoles().length())
         .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks());
@@ -96,7 +96,7 @@ final class Halves {
 
   /**
    * Whether a disk that left an array may have gone on by itself since: the array that its
-   * superblock tells of had nobody else, or nobody in the roles that are in sync now.
+   * superblock describes had no other member, or none in the roles that are in sync now.
    */
   static boolean wentOnWithout(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

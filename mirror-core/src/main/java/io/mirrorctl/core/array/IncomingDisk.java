@@ -11,7 +11,7 @@ import java.nio.ByteBuffer;
 
 /**
  * A disk on its way into an array that was no member before. While it is announced to other nodes
- * it carries a superblock that tells of no member, so that they know the disk when they see it;
+ * it carries a superblock that lists no member, so that they recognize the disk when they see it;
  * what was there before comes back if the disk does not become a member.
  */
 final class IncomingDisk {
@@ -40,7 +40,7 @@ final class IncomingDisk {
     return announced;
   }
 
-  /** It tells of no member, not even of itself: no array ever wrote it. */
+  /** An announcement lists no member, not even its own disk: no array ever wrote it. */
   static boolean isAnnouncement(Superblock superblock) {
     return superblock.events() == 0 && superblock.devRoles().isEmpty();
   }

@@ -156,7 +156,7 @@ final class IoGate {
     }
   }
 
-  /** Whether it is held now, and whom that concerns. */
+  /** Whether the gate is held now, and how many requests that affects. */
   Optional<ArrayWait> held() {
     lock.lock();
     try {

@@ -8,8 +8,8 @@ import io.mirrorctl.core.block.SectorRange;
  * Bytes in the largest sector of an array's members: whatever is written to them is a multiple of
  * it. It rises when a disk with larger sectors comes in.
  *
- * <p>Threading: any thread. Who has a range of the array finds the same here until the range is
- * given back; what was cut to whole sectors before has to be looked at again.
+ * <p>Threading: any thread. The holder of a range of the array sees the same value until it
+ * releases the range; what was cut to whole sectors earlier has to be checked again.
  */
 final class LargestSector {
   /** No member has larger ones: Linux md writes its metadata in blocks of so many bytes. */

@@ -12,7 +12,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * What late writes may have done to an array: to its data, or to what its members tell about it.
+ * What late writes may have done to an array: to its data, or to what its members record about it.
  *
  * @param data sectors of the array in which its members may differ, by the UUID of the member that
  *     was written late

@@ -20,7 +20,7 @@ import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 
 /**
- * Runs one operation on several members in parallel and tells which failed. An interrupt of the
+ * Runs one operation on several members in parallel and reports which failed. An interrupt of the
  * calling thread says nothing about a member: it is kept for later.
  */
 final class Legs {
@@ -37,7 +37,7 @@ final class Legs {
      * Begins it with the next {@link Batch#submit}, if nothing has to be waited for. If it throws,
      * nothing of it is in the batch.
      *
-     * @param end told {@link Transfer.Outcome#DONE} or a failure
+     * @param end called with {@link Transfer.Outcome#DONE} or a failure
      * @return whether it will begin
      */
     default boolean start(Leg leg, Batch batch, Consumer<Transfer.Outcome> end) {
@@ -88,7 +88,7 @@ final class Legs {
    * The same without waiting: members begin with the next {@link Batch#submit}, or by a thread if
    * they cannot.
    *
-   * @param ended told which failed, on a thread that must not be kept
+   * @param ended called with the failures, on a thread that must not block
    * @return false if no member can begin without a thread; nothing has happened then
    */
   static boolean start(
@@ -183,8 +183,8 @@ final class Legs {
   }
 
   /**
-   * Whether a member says, without reading it, that all of the range is zeroes. One that cannot
-   * tell is taken to hold data.
+   * Whether a member says, without reading it, that all of the range is zeroes. A member that
+   * cannot report that is assumed to hold data.
    */
   static boolean isHole(Leg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();

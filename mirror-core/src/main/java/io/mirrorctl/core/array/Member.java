@@ -69,7 +69,7 @@ final class Member {
     this.ticker = ticker;
   }
 
-  /** The member that a disk's superblock tells of. */
+  /** The member that a disk's superblock describes. */
   static Member of(Candidate candidate, Ticker ticker) throws ArrayException {
     Superblock own = candidate.superblock();
     // no node went on by a change that had not come to its end
@@ -307,7 +307,7 @@ final class Member {
     into.limit(end);
   }
 
-  /** For who cut a request to whole sectors before a member with larger ones came in. */
+  /** For callers that cut a request to whole sectors before a member with larger ones came in. */
   private static void readAround(long start, ByteBuffer into, int sector, Read read)
       throws IOException {
     ArrayData.inPieces(
@@ -348,7 +348,7 @@ final class Member {
   /**
    * Begins a write with the next {@link Batch#submit}.
    *
-   * @param end told {@link Transfer.Outcome#DONE} or a failure
+   * @param end called with {@link Transfer.Outcome#DONE} or a failure
    * @return false if it has to be done by {@link #write}
    */
   boolean startWrite(
@@ -501,8 +501,8 @@ final class Member {
   }
 
   /**
-   * Whether its log is that of an array that is not clustered: it tells what the member does not
-   * hold, and writes make that good.
+   * Whether its log is that of an array that is not clustered: such a log lists what the member
+   * does not hold, and writes repair that.
    */
   boolean logsLacks() {
     return superblock.bblogSize() > 0 && !superblock.has(Feature.CLUSTERED);
@@ -557,7 +557,7 @@ final class Member {
   /**
    * Begins a flush with the next {@link Batch#submit}.
    *
-   * @param end told {@link Transfer.Outcome#DONE} or a failure
+   * @param end called with {@link Transfer.Outcome#DONE} or a failure
    * @return false if it has to be done by {@link #flush}
    */
   boolean startFlush(Batch batch, Consumer<Transfer.Outcome> end) {

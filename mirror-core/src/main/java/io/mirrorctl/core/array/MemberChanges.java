@@ -161,9 +161,9 @@ final class MemberChanges {
   }
 
   /**
-   * The disk has answered nothing for long: it fails, and for all nodes, whoever else reaches it.
-   * What is out there could change it at any later time. But a disk behind a network is more likely
-   * to be cut off from this node alone, and others are asked.
+   * The disk has answered nothing for long: it fails for all nodes, even if others reach it. What
+   * is out there could change it at any later time. But a remote disk is more likely to be cut off
+   * from this node alone, so other nodes are asked.
    *
    * @return false if it is that of the last in-sync member, or all others are known to be gone: it
    *     stays, but other nodes are not kept waiting for it
@@ -539,7 +539,7 @@ final class MemberChanges {
     }
   }
 
-  /** The superblocks tell of these losses. */
+  /** The superblocks record these losses. */
   void recorded(Losses recorded) {
     lock.lock();
     try {

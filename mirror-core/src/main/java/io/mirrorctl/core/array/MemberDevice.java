@@ -184,7 +184,7 @@ final class MemberDevice implements VolatileDevice {
     return isConnected() && requests.haveReturned() && !isDismissed();
   }
 
-  /** Who waits until this node's I/O has returned need not wait for what was sent to it. */
+  /** A wait for this node's I/O to return need not include what was sent to this disk. */
   void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();

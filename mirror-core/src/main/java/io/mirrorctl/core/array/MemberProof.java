@@ -74,7 +74,7 @@ final class MemberProof {
    * What a disk is instead of the member; empty if it is the member.
    *
    * @param closely whether the traces of other nodes count, too, if the array is shared
-   * @throws IOException if it cannot be told
+   * @throws IOException if that cannot be determined
    */
   Optional<Stranger> other(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
     Optional<Stranger> first = find(disk, uuid, closely);
@@ -207,7 +207,7 @@ final class MemberProof {
           }
           return least;
         } catch (IOException e) {
-          Arrays.fill(least, 0); // the next one may tell
+          Arrays.fill(least, 0); // the next member may answer
         }
       }
     }

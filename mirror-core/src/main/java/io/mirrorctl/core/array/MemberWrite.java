@@ -23,7 +23,7 @@ import java.util.Set;
  * <p>Threading: used by one thread after the other.
  */
 final class MemberWrite {
-  /** Where it goes, and who must agree. */
+  /** Where the write goes, and what must admit it. */
   record Way(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
 
   /** What an operation makes durable. */
@@ -45,7 +45,7 @@ final class MemberWrite {
     FAILED
   }
 
-  /** Told once when an operation may be acknowledged, or why not. */
+  /** Notified once when an operation may be acknowledged, or why not. */
   interface Acknowledgement {
     void done();
 
@@ -138,7 +138,7 @@ final class MemberWrite {
    * As {@link #toAcknowledge}, but begins with the next {@link Batch#submit}, if nothing has to be
    * waited for. The caller waits for nothing before it submits the batch.
    *
-   * @param then told on a thread that must not be kept
+   * @param then notified on a thread that must not block
    * @return false if it does not begin; nothing has happened then
    */
   boolean start(Batch batch, Acknowledgement then) {

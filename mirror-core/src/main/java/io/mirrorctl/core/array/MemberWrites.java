@@ -29,7 +29,7 @@ final class MemberWrites {
 
   private volatile String lastLoss = "";
 
-  /** So many of the losses a flush has told of. */
+  /** How many of the losses a flush has reported. */
   private volatile long told;
 
   /** How often the storage has lost writes, and how often when the last good flush began. */
@@ -64,7 +64,7 @@ final class MemberWrites {
       throw e;
     } catch (IOException e) {
       if (DeviceException.kindOf(e) == IoFailure.CLOSED) {
-        throw e; // the node halts, say: a later flush tells of losses
+        throw e; // the node halts, say: a later flush reports losses
       }
       long now = losses.get();
       told = now;
@@ -79,14 +79,14 @@ final class MemberWrites {
     restartsKnown = restarted;
   }
 
-  /** How often the last in-sync member may have lost answered writes, told or not. */
+  /** How often the last in-sync member may have lost answered writes, reported or not. */
   long losses() {
     return losses.get();
   }
 
   /**
-   * Whether the storage has lost writes and no flush was good since: who flushed may not have been
-   * told. A flush that failed on the way to the disks has lost nothing there.
+   * Whether the storage has lost writes and no flush has succeeded since: a caller that flushed may
+   * not have been notified. A flush that failed on the way to the disks has lost nothing there.
    */
   boolean hasLost() {
     return restarts.get() > restartsKnown;
@@ -162,7 +162,7 @@ final class MemberWrites {
   }
 
   /**
-   * Stops using a member, or, if it is the last, tells its device that the loss is known.
+   * Stops using a member, or, if it is the last, notifies its device that the loss is known.
    *
    * @return false if it is the last in-sync member, which stays
    */

@@ -101,7 +101,7 @@ public final class Members {
     }
   }
 
-  /** Asks them, as one that hangs is noticed only by who wants something of it. */
+  /** Probes the disks, as only a request reveals that one hangs. */
   private boolean isAnyAnswering(List<Member> disks) throws InterruptedIOException {
     var answered = new AtomicBoolean();
     var over = new CountDownLatch(1);
@@ -484,7 +484,7 @@ public final class Members {
    * Sets the array's size, on all nodes that have it in use.
    *
    * @param sectors at most {@link #largestSize}
-   * @param force also if it gets smaller, which loses what lies behind
+   * @param force also if it gets smaller, which loses the data past the new end
    * @param assumeClean what is new is the same on all members by the operator's word, so that it
    *     need not be copied
    */

@@ -31,8 +31,8 @@ import java.util.stream.Stream;
  * An assembled RAID1 array on this node.
  *
  * <p>A conductor: the data path is {@link ArrayData}, changes of the member set go through {@link
- * MemberChanges}, disk management is {@link Members}, what is to be copied between members is told
- * by {@link SyncWork}, and done by the resync package; {@link ArrayUse} starts and stops it all.
+ * MemberChanges}, disk management is {@link Members}, {@link SyncWork} reports what is to be copied
+ * between members, and the resync package copies it; {@link ArrayUse} starts and stops it all.
  *
  * <p>Threading: any thread. Failure: errors of single members are dealt with inside; an exception
  * means that the request was not carried out, or, for writes, that nothing is known about it.
@@ -339,12 +339,12 @@ public final class MirrorArray implements Closeable {
     return options.readOnly();
   }
 
-  /** Tells this listener of all that happens from now on. */
+  /** Notifies this listener of all that happens from now on. */
   public void listen(ArrayEvent.Listener listener) {
     listeners.add(listener);
   }
 
-  /** Tells the listeners. What one throws is no matter of who does what it is told of. */
+  /** Notifies the listeners. An exception from a listener does not affect the caller. */
   public void happened(ArrayEvent event) {
     note.happened(event);
     for (ArrayEvent.Listener listener : listeners) {
@@ -523,7 +523,7 @@ public final class MirrorArray implements Closeable {
     return writes.hasLost();
   }
 
-  /** To be told before {@link #close}, if its caller ends first what may hang on a disk. */
+  /** To be called before {@link #close}, if the caller first ends what may hang on a disk. */
   public void aboutToClose() {
     watch.closing();
   }

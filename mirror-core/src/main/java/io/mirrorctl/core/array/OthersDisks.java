@@ -103,7 +103,7 @@ final class OthersDisks {
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
     } catch (IOException e) {
-      return Sight.NOTHING; // and nothing can be told
+      return Sight.NOTHING; // and nothing can be concluded
     }
     Sight all = Sight.NOTHING;
     for (int slot : cluster.otherSlots()) {

@@ -28,7 +28,7 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
- * Tells on the members themselves who has the array in use, for those whom the cluster does not
+ * Records on the members themselves which nodes use the array, for nodes that the cluster does not
  * reach: nodes of another ensemble, and nodes that have the array for themselves
  * (docs/reference/formats.md, decision 8).
  *
@@ -102,8 +102,8 @@ final class OwnershipClaims {
   /**
    * @param legs the members as they are now
    * @param areas where the blocks are on a member; empty if it has no room
-   * @param claimant told once, with the reason, when somebody else has the array too: nothing may
-   *     be written from then on
+   * @param claimant notified once, with the reason, when another owner has the array too: nothing
+   *     may be written from then on
    * @param look fails if another disk has come in the place of a member
    */
   OwnershipClaims(
@@ -136,7 +136,7 @@ final class OwnershipClaims {
    *
    * @param alone no other node of the own ensemble has it in use, so what else its claims say is
    *     left from nodes that died
-   * @param force to take it from somebody who gives no sign of life
+   * @param force to take it from an inactive owner
    * @return what is worth saying about it
    * @throws ArrayException if it is not this node's to take; nothing was changed
    */
@@ -150,7 +150,7 @@ final class OwnershipClaims {
     List<String> notices = new ArrayList<>();
     for (Found silent : foreign(places)) {
       if (!silent.place().leg().receives()) {
-        continue; // it holds nothing of the array, and what it tells may be long past
+        continue; // it holds nothing of the array, and its claim may be long stale
       }
       if (alone && !force) {
         throw ArrayException.refused(silenceText(silent));
@@ -172,7 +172,7 @@ final class OwnershipClaims {
     return notices;
   }
 
-  /** Who came at the same time; each of the two sees the other. */
+  /** An owner that came at the same time; each of the two sees the other. */
   private static Optional<Found> rival(List<Found> found) {
     return found.stream()
         .filter(one -> !one.place().leg().isFaulty())

@@ -30,7 +30,7 @@ final class ProposedChange {
   private final List<Member> incoming = new ArrayList<>();
   private final Set<Integer> leaving = new HashSet<>();
 
-  /** Keeps writes from behind the end that the array is about to get. */
+  /** Blocks writes past the end that the array is about to get. */
   private Optional<RangeLock.Hold> cut = Optional.empty();
 
   private boolean closed;
@@ -118,7 +118,7 @@ final class ProposedChange {
     hold.close();
   }
 
-  /** Lets writes behind the proposed end go on. */
+  /** Lets writes past the proposed end continue. */
   void release() {
     Optional<RangeLock.Hold> held;
     synchronized (this) {

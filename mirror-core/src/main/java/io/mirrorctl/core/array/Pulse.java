@@ -22,7 +22,7 @@ import java.util.function.Predicate;
  * long.
  *
  * <p>Time is what {@link #pass} says and no clock, so that none passes while this process stands
- * still. It counts from the first such step behind an event, so nothing is ever too short.
+ * still. It counts from the first such step after an event, so nothing is ever too short.
  *
  * <p>Threading: any thread, without a lock, as each request to a disk comes by here; one at a time
  * lets time pass.
@@ -51,7 +51,7 @@ final class Pulse {
     }
 
     /**
-     * @param late who waits for it has another way after so long
+     * @param late after this time the waiter has an alternative
      */
     Sent(boolean change, long late) {
       this.change = change;
@@ -114,7 +114,7 @@ final class Pulse {
   void pass(long nanos) {
     for (int kind = 0; kind < silent.length(); kind++) {
       long before = silent.get(kind);
-      // none passes while nobody waits: who begins to must not find a time that is over
+      // no time passes without waiters: a new one must not find the time expired
       long next = awaited[kind].get() == 0 ? NOT_YET : later(before, nanos);
       boolean _ = silent.compareAndSet(kind, before, next); // else it has answered
     }
@@ -140,7 +140,7 @@ final class Pulse {
             .anyMatch(request -> request.awaited.get() && request.nanos / OVERTAKEN >= nanos);
   }
 
-  /** Those for which somebody waits who has another way. */
+  /** The requests with a waiter that has an alternative. */
   ImmutableList<Sent> late() {
     return those(request -> request.awaited.get() && request.nanos >= request.late);
   }

@@ -82,7 +82,10 @@ final class ReadRepair {
     }
   }
 
-  /** The same for who has the range, and a window in which no other node copies or writes. */
+  /**
+   * The same for a caller that holds the range, and a window in which no other node copies or
+   * writes.
+   */
   void readInWindow(Legs.Failure failure, long offset, ByteBuffer into) throws IOException {
     readHeld(failure, offset, into, failure.leg().member(), true);
   }
@@ -91,7 +94,7 @@ final class ReadRepair {
    * Fills the buffer with all of a piece that any member can read. A sector counts as lost only if
    * the disks say that they cannot read it: else it may come the next time.
    *
-   * @param first the failure of who was asked for it, if anybody was
+   * @param first the failure of the member that was asked for the piece, if any
    * @return the sectors that nobody can read
    */
   BadBlockLog salvage(Optional<Legs.Failure> first, long offset, ByteBuffer into)
@@ -190,7 +193,7 @@ final class ReadRepair {
 
   /**
    * Fills the buffer piece by piece, each from the member that reads of it are served from. The
-   * range is held by the caller, who has a window there.
+   * caller holds the range and has a window there.
    */
   void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -273,7 +276,7 @@ final class ReadRepair {
     }
   }
 
-  /** The error that goes to who wanted to read. */
+  /** The error that goes to the caller of the read. */
   private IOException told(NobodyReads e) {
     Legs.Failure last = e.last;
     if (last == null) {

@@ -79,7 +79,7 @@ final class ReaderChoice {
     long bytes = BadBlocks.PIECE_BYTES;
     long start = offset / bytes * bytes;
     long end = Math.ceilDiv(offset + length, bytes) * bytes;
-    Predicate<Leg> best = // from whom a resync would copy these pieces
+    Predicate<Leg> best = // from which a resync would copy these pieces
         settled ? better : leg -> leg.member().isGood(start, end - start);
     Optional<Leg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
     return reader

@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A place of an array's {@link RedoArea}, which holds one atomic write or none. Who uses it has its
+ * A place of an array's {@link RedoArea}, which holds one atomic write or none. Its user holds its
  * {@link #range}.
  */
 final class RedoPlace {
@@ -40,7 +40,7 @@ final class RedoPlace {
   /**
    * Keeps a write; durable when this returns.
    *
-   * @param block {@link RedoArea#BLOCK_BYTES}, which are filled here, and the data behind them
+   * @param block {@link RedoArea#BLOCK_BYTES}, which are filled here, and the data after them
    * @param offset where the data belongs
    */
   void put(ByteBuffer block, long offset, long nowMillis) throws IOException {
@@ -79,8 +79,8 @@ final class RedoPlace {
   }
 
   /**
-   * The same for who puts it in place: all members have it here before. The one that was asked may
-   * be the only one, and lost when part of the write is in place.
+   * The same for a caller that puts the write in place: all members get it here first. The one that
+   * was asked may be the only one, and lost when part of the write is in place.
    */
   void readForAll(Use use) throws IOException {
     read(use, true);

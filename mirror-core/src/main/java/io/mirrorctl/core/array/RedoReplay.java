@@ -13,9 +13,9 @@ import java.util.Optional;
 
 /**
  * Finishes the atomic writes that a crash has cut off, when an array starts and nobody else uses
- * it. If a program has had the array since that does not know of them, it may have written newer
- * data there, and data of its own in their area: then nothing is written, and people are told if a
- * write is there in part.
+ * it. If a program unaware of them has had the array since, it may have written newer data there,
+ * and data of its own in their area. Then nothing is written, and a write that is only partly in
+ * place is reported.
  */
 final class RedoReplay {
   private final ArrayRedo redo;

@@ -56,7 +56,7 @@ final class RedoTakeover {
     }
   }
 
-  /** Who copies there may need the token to go on, which the caller has. */
+  /** A node that copies there may need the token to continue, and the caller holds it. */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {

@@ -12,9 +12,9 @@ import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 
 /**
- * Gives an array another size. The bitmap of this node covers at least what the superblocks tell at
- * every moment: it grows before them and shrinks after them. So a crash leaves the old size or the
- * new one, with every bit that is needed. Nothing is copied meanwhile, on no node.
+ * Gives an array another size. The bitmap of this node covers at least what the superblocks record
+ * at every moment: it grows before them and shrinks after them. So a crash leaves the old size or
+ * the new one, with every bit that is needed. Nothing is copied meanwhile, on no node.
  */
 final class Resizing {
   private static final System.Logger LOG = System.getLogger(Resizing.class.getName());
@@ -186,7 +186,7 @@ final class Resizing {
     }
   }
 
-  /** No write is under way behind the new end, and none that waits gets there any more. */
+  /** No write is in flight past the new end, and none that waits gets there any more. */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = array.ranges().acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
       change(set, next);

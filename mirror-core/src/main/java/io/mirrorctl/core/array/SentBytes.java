@@ -31,7 +31,7 @@ final class SentBytes {
     this.buffers = buffers;
   }
 
-  /** The caller's own, for who has ended with it when the caller goes on. */
+  /** The caller's own buffer, for uses that have ended when the caller continues. */
   ByteBuffer callers() {
     return callers.duplicate();
   }

@@ -63,7 +63,7 @@ final class SetCommits {
   /** The highest events that any superblock may have; used by one change at a time. */
   private volatile long newestEvents;
 
-  /** Whether a disk may tell of a change that did not come into use. */
+  /** Whether a disk may record a change that did not take effect. */
   private volatile boolean halfDone;
 
   /** What asks members while I/O is held on all nodes, which wait for that. */
@@ -80,7 +80,7 @@ final class SetCommits {
     this.newestEvents = members.current().events();
   }
 
-  /** A change that failed half-way is taken back: no superblock may go on telling of it. */
+  /** A change that failed half-way is taken back: no superblock may still record it. */
   MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
     try {
       return commit(step, isDone);
@@ -287,7 +287,7 @@ final class SetCommits {
     }
   }
 
-  /** Events that no superblock has had; what is written with others comes behind them. */
+  /** Events that no superblock has had; later writes with other events get higher ones. */
   long nextEvents() {
     long next = newestEvents + 1;
     newestEvents = next;
@@ -365,7 +365,7 @@ final class SetCommits {
       proposal.losses().acknowledge();
       halfDone = true;
       failures = durability.introduce(before, next, proposal.losses().incomplete());
-      if (failures.isEmpty()) { // else these events stay free, and no member gets two behind
+      if (failures.isEmpty()) { // else these events stay free, and no member lags by two
         newestEvents = next.events();
         failures = durability.writeSuperblocks(before, next);
       }

@@ -48,11 +48,11 @@ final class Settlement {
 
   /**
    * Reads the superblocks of all members at hand, also of those that are faulty, and of incoming
-   * disks. Members that only have to be told that the loss of unflushed writes is known are told:
+   * disks. If a member only needs its loss of unflushed writes acknowledged, acknowledges it:
    * {@link #losses} are the caller's to deal with.
    *
-   * @param decided events of a change that a living node makes: who is leaving by superblocks with
-   *     these is not asked any more, as that disk may hang
+   * @param decided events of a change that a living node makes: a member that superblocks with
+   *     these events mark as leaving is not read any more, as its disk may hang
    */
   static Settlement read(MemberSet set, ProposedChange proposed, OptionalLong decided)
       throws ArrayException {
@@ -103,7 +103,7 @@ final class Settlement {
     return read(leg, found, unread);
   }
 
-  /** Answers with the loss of unflushed writes, if its device had one to tell of. */
+  /** Returns the loss of unflushed writes, if the member's device had one to report. */
   private static Optional<Legs.Failure> read(
       Leg leg, Map<Member, Found> found, List<String> unread) {
     Optional<Legs.Failure> failure = Legs.attempt(leg, one -> read(one.member(), found));
@@ -155,7 +155,7 @@ final class Settlement {
     return freshest.resyncOffset();
   }
 
-  /** The set that the superblocks tell of, after a change that came to its end. */
+  /** The set that the superblocks record, after a completed change. */
   MemberSet set() throws ArrayException {
     return set(false, events());
   }
@@ -196,7 +196,7 @@ final class Settlement {
     return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
   }
 
-  /** What becomes of an incoming disk; nothing if its superblock does not tell of it. */
+  /** What becomes of an incoming disk; nothing if its superblock does not record its arrival. */
   private Optional<Leg> arrived(Member member, boolean undecided) throws ArrayException {
     int role = freshest.roleOf(member.devNumber());
     Superblock own = own(member);
@@ -214,10 +214,12 @@ final class Settlement {
       throw ArrayException.failed(
           member + " came in on other nodes and cannot be read here as they wrote it");
     }
-    return Optional.empty(); // the role is vacant again; its disk goes on telling what it told
+    return Optional.empty(); // the role is vacant again; its disk keeps what it recorded
   }
 
-  /** A member that stays has a role, is called faulty if it had one, or was told the new events. */
+  /**
+   * A member that stays has a role, is called faulty if it had one, or has received the new events.
+   */
   private boolean isGone(Leg leg) {
     int number = leg.member().devNumber();
     int role = freshest.roleOf(number);
@@ -239,8 +241,8 @@ final class Settlement {
   }
 
   /**
-   * The superblocks as they were read, and the bad-block logs, into the members; those who came in
-   * too late keep theirs.
+   * The superblocks as they were read, and the bad-block logs, into the members; members that came
+   * in too late keep theirs.
    */
   void takeOver() {
     found.forEach((member, read) -> {
@@ -282,7 +284,7 @@ final class Settlement {
 
   private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {
     Superblock own = own(leg.member());
-    // one behind: the node that changed it died before it reached this one
+    // lags by one: the node that made the change died before it reached this member
     if (own != null && own.events() + 1 >= freshest.events()) {
       return own.isActive()
           ? AssemblyPlan.activeState(own)

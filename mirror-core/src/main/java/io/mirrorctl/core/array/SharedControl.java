@@ -52,8 +52,8 @@ final class SharedControl implements ArrayControl {
   private final Set<Integer> told = ConcurrentHashMap.newKeySet();
 
   /**
-   * @param adopted told a slot whose node is dead and forgotten
-   * @param expecting told that another node comes
+   * @param adopted called with a slot whose node is dead and forgotten
+   * @param expecting called when another node is coming
    */
   SharedControl(
       ArrayParts parts,
@@ -332,7 +332,10 @@ final class SharedControl implements ArrayControl {
     }
   }
 
-  /** A member that does not take it is failed: its copy still tells the old size, and no lie. */
+  /**
+   * A member that does not take it is failed: its copy still records the old size, and nothing
+   * false.
+   */
   private void resizeSlot(MemberSet next) throws IOException {
     WriteIntentBitmap own = bitmap.get();
     var geometry = new BitmapGeometry(next.sizeSectors(), own.geometry().chunkBytes());

@@ -191,8 +191,8 @@ final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Tells the slots that nobody writes of another size of the array; their bits stay, as a dead
-   * node may have left some. I/O is held.
+   * Records a new array size in the slots that no node writes; their bits stay, as a dead node may
+   * have left some. I/O is held.
    *
    * @param inUse the slots of other nodes
    */

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import java.nio.ByteBuffer;
 
-/** Nobody waits for it on a thread: its end is told to a transfer. */
+/** A request that no thread waits for: its completion is reported to a transfer. */
 class StartedDiskRequest extends DiskRequest {
   private final Transfer transfer;
   private final ByteBuffer callers;

@@ -149,7 +149,7 @@ final class StartedRequests {
         }
       } catch (IOException e) {
         outcome = failure(e);
-      } catch (RuntimeException | Error e) { // who writes has to hear of an end
+      } catch (RuntimeException | Error e) { // the writer must get a completion
         outcome = failure(new IOException("internal error: " + e, e));
       }
       held.close();
@@ -290,7 +290,7 @@ final class StartedRequests {
         return Transfer.Outcome.DONE;
       } catch (IOException e) {
         return failure(e);
-      } catch (RuntimeException | Error e) { // who reads has to hear of an end
+      } catch (RuntimeException | Error e) { // the reader must get a completion
         return failure(new IOException("internal error: " + e, e));
       }
     }

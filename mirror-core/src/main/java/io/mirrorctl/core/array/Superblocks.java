@@ -50,7 +50,7 @@ final class Superblocks {
     keepsRedo = value;
   }
 
-  /** What bitmap the superblocks tell of from now on. */
+  /** Which bitmap the superblocks record from now on. */
   void kind(BitmapKind next) {
     kind = next;
   }
@@ -69,8 +69,8 @@ final class Superblocks {
   }
 
   /**
-   * Lets members that are to be filled, and are behind, tell of the events that the others have.
-   * From the next {@link #write} on those count on them, and would take them for stale.
+   * Gives lagging members that are to be filled the events that the others have. From the next
+   * {@link #write} on, the others count on these members, and would consider them stale.
    */
   List<Legs.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
@@ -81,13 +81,12 @@ final class Superblocks {
 
   /**
    * Writes the in-sync members first: if none of them can be written, no spare and no member that
-   * is being filled tells of higher events, beside which they would look stale.
+   * is being filled records higher events, beside which the in-sync members would look stale.
    *
-   * <p>Of those the ones that are behind come first: if this node dies between two members, none is
-   * left two events behind, and so for stale. Several that are behind first tell of the same events
-   * as the others.
+   * <p>Lagging in-sync members come first: if this node dies between two members, none lags by two
+   * events and so looks stale. If several lag, they first get the same events as the others.
    *
-   * @param before the set that the superblocks tell of now
+   * @param before the set that the superblocks record now
    * @param concludes whether {@link #conclude} follows: members in sync then say of those that go
    *     that they are leaving, and nothing yet by which the array could start without them
    */
@@ -113,7 +112,7 @@ final class Superblocks {
         : failures;
   }
 
-  /** Has members tell of the set that the others tell of already. */
+  /** Makes members record the set that the others already record. */
   private List<Legs.Failure> repeat(
       MemberSet told, List<Leg> behind, long events, boolean concludes) {
     ImmutableIntArray roles = roles(told, told);
@@ -225,7 +224,7 @@ final class Superblocks {
     member.badBlocks().stored(log);
   }
 
-  /** Answers with the superblock that tells where the log is now. */
+  /** Returns the superblock that records where the log is now. */
   private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
       throws IOException {
     int place =
@@ -303,9 +302,9 @@ final class Superblocks {
   }
 
   /**
-   * A spare that was removed goes on telling that it is one, and by its superblock alone it would
-   * come back whenever its disk is at hand: its number stays that of a faulty disk. A member that
-   * was removed is known by its role, which the array went on without.
+   * A removed spare is still marked as a spare, and by its superblock alone it would come back
+   * whenever its disk is at hand: its number stays that of a faulty disk. A member that was removed
+   * is known by its role, which the array went on without.
    */
   private static void keepSparesAway(MemberSet before, int[] roles) {
     Superblock any = before.inSync().getFirst().member().superblock();

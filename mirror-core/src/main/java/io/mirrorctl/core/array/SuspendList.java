@@ -16,7 +16,7 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * Where other nodes are copying, so that this node does not write there (invariant I3), and where
- * this node writes, so that it can tell when it no longer does. Looking for a window and being
+ * this node writes, so that it can report when it no longer does. Looking for a window and being
  * counted as in flight are one step, or a window could be announced between the two.
  *
  * <p>Contract: between the return of {@link #suspend} and the next one of the same slot no pass is
@@ -111,7 +111,7 @@ final class SuspendList {
     }
   }
 
-  /** Who waits for whom; empty if nobody does. */
+  /** Which writes wait for which nodes; empty if none waits. */
   List<ArrayWait> waits() {
     lock.lock();
     try {
@@ -162,7 +162,7 @@ final class SuspendList {
     }
   }
 
-  /** Who waits, or would wait, gets this reason instead. */
+  /** A caller that waits, or would wait, gets this reason instead. */
   void fail(String reason) {
     lock.lock();
     try {

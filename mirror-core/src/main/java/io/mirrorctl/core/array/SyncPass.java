@@ -79,9 +79,8 @@ public final class SyncPass {
   }
 
   /**
-   * The next range at or behind {@code from} that has to be copied: inside one read unit and one
-   * chunk, widened to whole sectors of the members. Chunks that were left behind are closed by
-   * this.
+   * The next range at or after {@code from} that has to be copied: inside one read unit and one
+   * chunk, widened to whole sectors of the members. Closes the chunks that it has passed.
    */
   public Optional<SectorRange> next(long from) {
     WriteIntentBitmap bits = bitmap.get();
@@ -123,7 +122,7 @@ public final class SyncPass {
   }
 
   /**
-   * The first sectors at or behind {@code from} that have to be copied, as far as is known now,
+   * The first sectors at or after {@code from} that have to be copied, as far as is known now,
    * adjoining: so many, up to the end of the range that {@link #next} would give there, or fewer.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
@@ -207,7 +206,7 @@ public final class SyncPass {
                 .isPresent());
   }
 
-  /** Whether nothing is left behind this sector: what follows is {@link #finish}. */
+  /** Whether nothing is left from this sector on: what follows is {@link #finish}. */
   public boolean isAtEnd(long position) {
     return position >= sizeSectors;
   }
@@ -280,7 +279,7 @@ public final class SyncPass {
   /**
    * Leaves the rest of the open chunk out, which stays needed.
    *
-   * @return the first sector behind it
+   * @return the first sector after the chunk
    */
   public long skipChunk() {
     long end = geometry.chunkRange(openChunk).end();

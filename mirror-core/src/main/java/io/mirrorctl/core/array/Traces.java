@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * Which disks of an array are older states of themselves, put back from a snapshot: told by the
+ * Which disks of an array are older states of themselves, restored from a snapshot: detected by the
  * {@link Trace} of each bitmap slot, as events rise only when the array starts and stops.
  *
  * <p>Not recognised is a state from the last moments before a crash, after the last trace: 5 s at
@@ -124,7 +124,7 @@ final class Traces {
   }
 
   /**
-   * Whether the bits of a current member tell all that an older state lacks: none of what was
+   * Whether the bits of a current member cover all that an older state lacks: none of what was
    * written since has been cleared.
    */
   private boolean isCovered(Candidate older, Candidate current) {

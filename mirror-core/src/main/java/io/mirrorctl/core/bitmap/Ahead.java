@@ -3,15 +3,15 @@ package io.mirrorctl.core.bitmap;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Sets the bits of chunks that will probably be written next, so that who writes in sequence does
- * not wait at each new chunk.
+ * Sets the bits of chunks that will probably be written next, so that a sequential writer does not
+ * wait at each new chunk.
  *
  * <p>A sequence is a run of chunks that were written since the last pass of the sweep, and goes on
- * in the chunk behind them. As many bits are set ahead as the run has chunks, and at most those of
+ * in the chunk after them. As many bits are set ahead as the run has chunks, and at most those of
  * 64 MiB: so after a crash no more is copied in vain than was written shortly before.
  *
  * <p>The counter of such a chunk is 1 until it is written, which no chunk's is that was written
- * since the last pass. So it makes no run longer, its first write tells how far the sequence has
+ * since the last pass. So it makes no run longer, its first write shows how far the sequence has
  * come, and the next pass may clear its bit if it was not reached.
  *
  * <p>Threading: any thread.
@@ -62,7 +62,10 @@ final class Ahead {
     }
   }
 
-  /** The same for who waits for a page anyway, with which these bits go out. Lock held. */
+  /**
+   * The same for a caller that waits for a page anyway: these bits go out with that page. Lock
+   * held.
+   */
   void setBits(long first, long last) {
     int run = run(first);
     if (isDue(last, run)) {

@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
 /**
  * One page of a slot on its way to the members.
  *
- * @param index place in the slot: the page starts {@code index * 4096} bytes behind the slot's
+ * @param index place in the slot: the page starts {@code index * 4096} bytes after the slot's
  *     start; page 0 holds the header
  * @param image read-only direct buffer of 4096 bytes, aligned to 4096, from position 0 to its
  *     limit. It is used again once the storage call that carries it has returned. Threads that

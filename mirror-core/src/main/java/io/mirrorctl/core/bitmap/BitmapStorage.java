@@ -14,18 +14,18 @@ public interface BitmapStorage {
    *
    * <p>A member that fails here may lack the new bits, and after a crash it looks in sync until the
    * superblocks of the others say that it failed. So either they say so before any data goes out
-   * under these bits, or whoever assembles the array or takes that member back loads the bits of
-   * every member that looked in sync, not of one of them.
+   * under these bits, or the node that assembles the array or takes that member back loads the bits
+   * of every member that looked in sync, not of one of them.
    *
    * <p>Never called by two threads at once, and always on a thread of {@link
    * io.mirrorctl.core.env.Env#io}, which nobody interrupts. It must not wait for the bitmap: what a
    * lost member asks of the bitmap is done after the return, by another thread. An implementation
-   * that leaves I/O to a failed member behind may see later bytes in the image of that I/O.
+   * that abandons I/O to a failed member may see later bytes in the image of that I/O.
    */
   void writePages(List<BitmapPage> pages) throws IOException;
 
   /**
-   * Flushes every member behind all data written so far. May run at the same time as {@link
+   * Flushes every member after all data written so far. May run at the same time as {@link
    * #writePages}. A member whose flush fails is failed; an exception means that data may not be
    * durable.
    */

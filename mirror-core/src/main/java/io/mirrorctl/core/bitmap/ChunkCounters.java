@@ -99,7 +99,7 @@ final class ChunkCounters {
     return needed;
   }
 
-  /** Whether a write is under way in this chunk or one behind it. */
+  /** Whether a write is in flight in this chunk or a later one. */
   boolean isWritingFrom(long chunk) {
     for (long c = chunk; c < (long) pages() * CounterPage.CHUNKS; c++) {
       CounterPage page = pageOf(c);

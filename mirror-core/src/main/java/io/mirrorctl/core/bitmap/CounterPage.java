@@ -51,7 +51,7 @@ final class CounterPage {
     Invariant.check(wasZero, "counter %d of a page left zero without the lock", index);
   }
 
-  /** Takes a counter out of zero for writers who are yet to come. Bitmap's lock held. */
+  /** Takes a counter out of zero for future writers. Bitmap's lock held. */
   void setAhead(int index) {
     boolean wasZero = change(index, 0, 1);
     Invariant.check(wasZero, "counter %d of a page left zero without the lock", index);

@@ -72,7 +72,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Leaves traces from now on, the first behind the one that was found on the members.
+   * Leaves traces from now on, the first after the one that was found on the members.
    *
    * @param atLeast the number of the next one, unless that found is higher
    */
@@ -116,8 +116,8 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Gives all members two new traces, one after the other: a crash costs a member one at most, so
-   * whoever has neither is an older state. Returns when they are durable.
+   * Gives all members two new traces, one after the other: a crash costs a member one at most, so a
+   * member that has neither is an older state. Returns when they are durable.
    */
   void leaveTrace() throws IOException {
     if (isTraced()) {
@@ -215,7 +215,7 @@ final class DurableSlot implements GroupCommit.Source {
     commit.write(pages);
   }
 
-  /** The header tells this size from its next write on. */
+  /** The header records this size from its next write on. */
   void covers(long sectors) {
     header = header.toBuilder().syncSize(sectors).build();
   }
@@ -307,7 +307,7 @@ final class DurableSlot implements GroupCommit.Source {
     }
     if (!encodedAfter.get(page).equals(copies)) {
       commit.want(page);
-      boolean _ = commit.ask(); // who writes this batch goes on with the next
+      boolean _ = commit.ask(); // the writer of this batch continues with the next
       return;
     }
     if (page == 0) {

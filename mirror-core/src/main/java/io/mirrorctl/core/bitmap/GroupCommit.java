@@ -22,7 +22,7 @@ import java.util.function.BooleanSupplier;
  *
  * <p>While a batch is being written, pages gather for the next one: so any number of threads that
  * need pages on stable storage share one write and one flush, and an older image of a page never
- * lands behind a newer one.
+ * lands after a newer one.
  *
  * <p>Threading: all methods with the bitmap's lock held, once; {@link #await} lets go of it while
  * it waits. Batches are written on a thread of their own, without the lock: a waiting thread may be
@@ -116,7 +116,7 @@ final class GroupCommit {
     return (BitSet) wanted.clone();
   }
 
-  /** The slot has this many pages from now on; those behind need not be written. */
+  /** The slot has this many pages from now on; pages past them need not be written. */
   void resize(int pages) {
     wanted.clear(pages, Math.max(pages, wanted.length()));
     landedIn = Arrays.copyOf(landedIn, pages);

@@ -16,7 +16,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * a stable bit is taken back only when an image without it is made, under the lock, while its
  * counter is zero; so a bit that is seen stable after the chunk was counted stays so.
  *
- * <p>Chunks are counted in rising order, so that writers who wait at full counters never wait for
+ * <p>Chunks are counted in rising order, so that writers that wait at full counters never wait for
  * each other.
  */
 final class OpenWrites {

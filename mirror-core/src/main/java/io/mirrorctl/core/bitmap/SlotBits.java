@@ -149,7 +149,7 @@ final class SlotBits {
     return (word + HEADER_WORDS - page * PAGE_WORDS) * Long.BYTES;
   }
 
-  /** Writes the bits of a page, and zeroes behind the last, to where the page has them. */
+  /** Writes the bits of a page, and zeroes after the last bit, to where the page has them. */
   void encode(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
     long[] known = stable;

@@ -49,7 +49,7 @@ final class Sweep {
     try {
       slot.writeCleared();
       if (isQuiet) {
-        slot.rest(); // before the question: who counts himself in from now on sees it
+        slot.rest(); // before the check: a writer counted from now on sees it
         if (counters.isWritingFrom(0) || trail.isDue()) {
           slot.awaken(); // what they write may be newer than all traces
         }
@@ -98,7 +98,7 @@ final class Sweep {
         return OptionalLong.empty();
       }
       if (slot.isTraced()) {
-        slot.advance(); // who has this trace has what was flushed
+        slot.advance(); // a member with this trace has what was flushed
         slot.clearsBehindTrace();
       }
       if (slot.isTraced() || !slot.isClearedAtLeast(events.getAsLong())) {

@@ -7,7 +7,7 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * When a slot leaves traces on the members: with every pass of the sweep, and with a client's flush
- * if that costs little. Nothing is written that tells of no write.
+ * if that costs little. A trace is written only if it records a write.
  *
  * <p>Threading: any thread.
  */
@@ -59,8 +59,8 @@ final class Trail {
   }
 
   /**
-   * Returns when the members can be told from all that they were before the last write that has
-   * ended.
+   * Returns when the members can be distinguished from all their states before the last completed
+   * write.
    *
    * @return false if nothing was written since the last trace
    */

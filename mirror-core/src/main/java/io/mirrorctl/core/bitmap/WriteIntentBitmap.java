@@ -32,7 +32,8 @@ import java.util.function.UnaryOperator;
  * its bit until the copy has ended well.
  *
  * <p>Units: ranges are in sectors of 512 bytes from the start of the array's data, chunks count
- * from 0. A range that reaches behind the array is refused with {@link IllegalArgumentException}.
+ * from 0. A range that reaches past the array's end is refused with {@link
+ * IllegalArgumentException}.
  *
  * <p>Threading: every method may be called from any number of threads at once. A write into chunks
  * whose bits are durable takes no lock. Only {@link #startWrite}, {@link #markNeeded}, {@link
@@ -94,15 +95,15 @@ public final class WriteIntentBitmap {
    * any copy.
    *
    * @param bits as {@link SlotImage#bits} has them, of the same geometry; its position does not
-   *     move, and bits behind the last chunk are ignored
+   *     move, and bits past the last chunk are ignored
    */
   public void load(ByteBuffer bits) {
     load(geometry, bits);
   }
 
   /**
-   * The same, for who has fitted the bits to the bitmap's size of a moment ago; what lies behind
-   * the end by now is ignored.
+   * The same, for a caller that has fitted the bits to the bitmap's size of a moment ago; what now
+   * lies past the end is ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
     checkArgument(
@@ -161,7 +162,7 @@ public final class WriteIntentBitmap {
    * As {@link #startWrite}, but never waits: the write is counted only if its data may go to the
    * members at once.
    *
-   * @return whether it was; then one {@link #endWrite} follows. False tells nothing but that {@link
+   * @return whether it was; then one {@link #endWrite} follows. False means only that {@link
    *     #startWrite} might have to wait
    */
   public boolean tryStartWrite(SectorRange range) {
@@ -216,8 +217,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Whether a chunk of the range has to be copied or is being copied; what lies behind the last
-   * chunk counts as needed.
+   * Whether a chunk of the range has to be copied or is being copied; what lies past the last chunk
+   * counts as needed.
    */
   public boolean isAnyNeeded(SectorRange range) {
     BitmapGeometry now = geometry;
@@ -302,7 +303,7 @@ public final class WriteIntentBitmap {
   /**
    * One pass of the clearing, to be called every daemon_sleep seconds. The bit of a chunk is
    * cleared by the second pass after its last write or copy, later if the array is not in sync
-   * then: behind a flush of all members, and once a header is durable whose events_cleared is the
+   * then: after a flush of all members, and once a header is durable whose events_cleared is the
    * superblock's events.
    */
   public void sweep() throws IOException {
@@ -412,7 +413,7 @@ public final class WriteIntentBitmap {
   /**
    * Gives the bitmap another size; the chunk must stay. Chunks that are new, in whole or in part,
    * become needed, unless their members are known to be equal. Returns when all pages are durable,
-   * the header that tells the new size last. If writing fails, the new size holds in memory; the
+   * the header that records the new size last. If writing fails, the new size holds in memory; the
    * call may be repeated, or another may take the size back. No chunk may be copied meanwhile.
    *
    * @param equal whether what is new is the same on all members

@@ -10,7 +10,7 @@ import java.util.function.BooleanSupplier;
 
 /**
  * Requests to disks, handed to the kernel by one io_submit; those that a frozen file system could
- * hold by one call for each file system, behind the others. If the caller is held, another thread
+ * hold by one call for each file system, after the others. If the caller is held, another thread
  * {@linkplain #moveRest takes on} what is left for other file systems.
  */
 final class AioBatch implements Batch {
@@ -59,7 +59,7 @@ final class AioBatch implements Batch {
   @GuardedBy("this")
   private boolean submitting;
 
-  /** Where its requests go that others can be held behind. */
+  /** The context for those of its requests that can hold up later ones. */
   @GuardedBy("this")
   private AioContext context;
 
@@ -70,12 +70,14 @@ final class AioBatch implements Batch {
   @GuardedBy("this")
   private int callsSeen;
 
-  /** After a wait in vain, another thread tells of the ends of so many batches. */
+  /** After a wait in vain, another thread delivers the completions of this many batches. */
   private static final int PAUSE = 16;
 
   private int pause;
 
-  /** Has requests of whose ends its user tells bit by bit; null if there are none. */
+  /**
+   * Has requests whose completions the batch's user delivers bit by bit; null if there are none.
+   */
   private AioContext kept;
 
   /**
@@ -95,7 +97,7 @@ final class AioBatch implements Batch {
     return count < MOST && submissions.places().isAnyFree();
   }
 
-  /** Whether it takes requests that may hold who submits them. */
+  /** Whether it takes requests that may block the submitting thread. */
   boolean takesHolders() {
     return takesHolders;
   }
@@ -112,8 +114,8 @@ final class AioBatch implements Batch {
   /**
    * Adds a request of all that remains in a buffer.
    *
-   * @param holder the file system or disk that may hold who hands it over, for as long as it likes,
-   *     or {@link #NOBODY}
+   * @param holder the file system or disk that may block the submitting thread indefinitely, or
+   *     {@link #NOBODY}
    * @param mayBegin asked right before it is handed over; if not, it ends with EAGAIN
    * @return false if there is no room
    */
@@ -210,7 +212,7 @@ final class AioBatch implements Batch {
   }
 
   private void submit(AioContext to) {
-    // while this thread is held, it tells of no ends in a context of its own
+    // while this thread is blocked, it delivers no completions from a context of its own
     boolean helped = severalHolders || kept != null;
     if (helped) {
       begin(kept == null ? to : kept);
@@ -291,7 +293,7 @@ final class AioBatch implements Batch {
     return held;
   }
 
-  /** Tells of what has ended, as its thread may be held before it can. */
+  /** Delivers available completions, as the batch's thread may be blocked before it can. */
   void tellEnded(AioContext.Listener listener) {
     AioContext last;
     synchronized (this) {

@@ -8,7 +8,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A context of Linux AIO: requests are handed to it, and it tells when they have ended.
+ * A context of Linux AIO: requests are handed to it, and it reports when they have completed.
  *
  * <p>Threading: any thread.
  */
@@ -24,13 +24,13 @@ final class AioContext {
   private final MemorySegment events;
   private final MemorySegment patience;
 
-  /** Requests that were taken, less those that were told of. */
+  /** Requests that were taken, less those whose completions were delivered. */
   private final AtomicInteger underWay = new AtomicInteger();
 
-  /** Held by the thread that hears of ends, until it has told of them. */
+  /** Held by the thread that fetches completions, until it has delivered them. */
   private final ReentrantLock hearing = new ReentrantLock();
 
-  /** Made once: ends that were fetched must be told of even if there is no memory left. */
+  /** Made once: fetched completions must be delivered even if there is no memory left. */
   private final Runnable telling = this::tellFetched;
 
   private int fetched;
@@ -110,11 +110,11 @@ final class AioContext {
   }
 
   /**
-   * Waits for ends and tells of them together.
+   * Waits for completions and delivers them together.
    *
    * @param atLeast how many to wait for
    * @param nanos for how long; 0 is for ever
-   * @return how many it has told of, or minus the errno
+   * @return how many it has delivered, or minus the errno
    */
   int tell(int atLeast, long nanos, Listener listener) {
     hearing.lock();
@@ -144,9 +144,10 @@ final class AioContext {
   }
 
   /**
-   * Tells of the ends of all that is under way, while nobody hands over more.
+   * Delivers the completions of all requests in flight, while no thread submits more.
    *
-   * @param nanos 0 is for ever; each end is told at once then, as the next may never come
+   * @param nanos 0 is for ever; each completion is delivered at once then, as the next may never
+   *     come
    * @return false if nothing has ended for so long
    */
   boolean tellAll(long nanos, Listener listener) {
@@ -165,7 +166,7 @@ final class AioContext {
     }
   }
 
-  /** Tells of what has ended by now, unless another thread hears of it. */
+  /** Delivers the completions available now, unless another thread fetches them. */
   void tellEnded(Listener listener) {
     if (hearing.tryLock()) {
       try {
@@ -183,7 +184,7 @@ final class AioContext {
     return underWay.get();
   }
 
-  /** Ends it, and who waits for ends; nothing may be under way. */
+  /** Destroys the context and ends all waits for completions; nothing may be in flight. */
   void destroy() {
     long _ = new Syscall().call(Syscall.IO_DESTROY, id, 0, 0);
   }

@@ -15,8 +15,8 @@ import java.util.concurrent.atomic.AtomicLong;
  *
  * <p>Sizes are powers of two from 4 KiB to 32 MiB. Buffers in use are not limited here (their users
  * know what they have in flight); the memory of idle ones is. What is released beyond that goes
- * back to the system at once, and only its addresses are left to the garbage collector: so whoever
- * wrongly uses such a buffer still finds zeroes there, and never the data of others.
+ * back to the system at once, and only its addresses are left to the garbage collector: so code
+ * that wrongly uses such a buffer still finds zeroes there, and never the data of others.
  *
  * <p>Threading: safe from any thread.
  */

@@ -29,19 +29,19 @@ public interface Batch {
   void submit();
 
   /**
-   * The same for a thread that has nothing to do until they have ended: if they end soon, it tells
-   * of them itself, and returns then.
+   * The same for a thread that has nothing to do until they have ended: if they end soon, it
+   * delivers their completions itself, and returns then.
    */
   default void submitAndTell() {
     submit();
   }
 
   /**
-   * The same for a thread that keeps many under way: it tells of some ends now, and of the others
-   * when it calls this again. If none comes in time, another thread tells of them.
+   * The same for a thread that keeps many in flight: it delivers some completions now, and the
+   * others when it calls this again. If none comes in time, another thread delivers them.
    *
    * @param nanos how long it waits for one
-   * @return whether it has to call this again, as nobody else tells of the rest
+   * @return whether it has to call this again, as no other thread delivers the rest
    */
   default boolean submitAndTellSome(long nanos) {
     submit();

@@ -15,8 +15,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The library by which Linux's tools tell what is on a disk, {@code libblkid.so.1} of util-linux,
- * where the host has it.
+ * The library by which Linux's tools identify what is on a disk, {@code libblkid.so.1} of
+ * util-linux, where the host has it.
  *
  * <p>Threading: any thread; each call has a probe of its own.
  */
@@ -26,7 +26,7 @@ final class Blkid {
   private static final String LIBRARY = "libblkid.so.1";
   private static final int MOST_SIGNATURES = 64;
 
-  /** Behind the name of a partition table, which may be that of a file system, too. */
+  /** Follows the name of a partition table, as a file system may have the same name. */
   static final String PARTITIONS = " partition table";
 
   private static final int SUPERBLOCK_TYPE = 1 << 5;

@@ -119,8 +119,8 @@ public interface BlockDevice extends Closeable {
   void flush() throws IOException;
 
   /**
-   * How often writes that were answered and not flushed may have been lost; never falls. A flush
-   * that fails tells one user of it; {@link LostWrites} tells each.
+   * How often writes that were answered and not flushed may have been lost; never falls. A failed
+   * flush reports a loss to one user; {@link LostWrites} reports it to each.
    */
   default long losses() {
     return 0;
@@ -141,8 +141,8 @@ public interface BlockDevice extends Closeable {
   }
 
   /**
-   * Tells the device that the range holds nothing of value. What it reads as afterwards is zeroes
-   * if the device has {@link DeviceFeature#DISCARD_ZEROES}, else undefined.
+   * Notifies the device that the range holds nothing of value. What it reads as afterwards is
+   * zeroes if the device has {@link DeviceFeature#DISCARD_ZEROES}, else undefined.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException;
 

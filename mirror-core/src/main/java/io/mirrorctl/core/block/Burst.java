@@ -5,8 +5,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Ends of transfers that are told together, by one thread: what each of them would do for all, like
- * sending replies, is done once behind the last.
+ * Completions of transfers that are delivered together, by one thread: what each of them would do
+ * for all, like sending replies, is done once after the last.
  */
 public final class Burst {
   private static final System.Logger LOG = System.getLogger(Burst.class.getName());
@@ -17,7 +17,7 @@ public final class Burst {
 
   private Burst() {}
 
-  /** Runs what tells of ends, and then what was put off meanwhile. */
+  /** Runs the code that delivers completions, and then what was deferred meanwhile. */
   public static void of(Runnable ends) {
     Burst burst = OF_THREAD.get();
     burst.telling = true;
@@ -34,7 +34,7 @@ public final class Burst {
       Runnable task = putOff.removeFirst(); // of a few
       try {
         task.run();
-      } catch (RuntimeException | Error e) { // the thread has others' ends to tell
+      } catch (RuntimeException | Error e) { // the thread has other completions to deliver
         report("behind the ends of requests", e);
       }
     }
@@ -50,8 +50,8 @@ public final class Burst {
   }
 
   /**
-   * Runs the task once when the last end of the present burst has been told, however often it is
-   * handed in; at once where there is no burst. It must neither block nor throw.
+   * Runs the task once when the last completion of the current burst has been delivered, however
+   * often it is handed in; at once where there is no burst. It must neither block nor throw.
    */
   public static void afterwards(Runnable task) {
     Burst burst = OF_THREAD.get();

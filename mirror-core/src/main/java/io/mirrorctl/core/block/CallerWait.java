@@ -4,7 +4,7 @@ import java.lang.System.Logger.Level;
 
 /**
  * Whether handing over a request to a file or disk may hold the thread that does it. The kernel can
- * be told to refuse instead, but not for writes to files, which it refuses too often, and not by
+ * be asked to refuse instead, but not for writes to files, which it refuses too often, and not by
  * every driver: of the device mapper's, thin and encrypted volumes cannot. What such a disk answers
  * once is remembered.
  *

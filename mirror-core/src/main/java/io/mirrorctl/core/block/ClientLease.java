@@ -4,12 +4,12 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * What tells whether a client still counts on the requests that it has sent by one connection. A
+ * Shows whether a client still counts on the requests that it has sent through one connection. A
  * request can wait for others in the same place; if the client has given the connection up
- * meanwhile, it may have sent the request again by another, and newer ones behind it.
+ * meanwhile, it may have sent the request again through another, and newer ones after it.
  *
  * <p>An array asks for each change that a thread makes {@linkplain #run for} a client, once the
- * change has its range and waits for nobody any more: from then on newer ones wait behind it. A
+ * change has its range and waits for nobody any more: from then on newer changes wait for it. A
  * long range of zeroes is changed, and asked for, in pieces. For what is started, {@link
  * Transfer#mayBegin} is the same question.
  */

@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import java.util.ArrayList;
 import java.util.List;
 
-/** What devices want to be told when a batch is submitted: see {@link Batch#onSubmit}. */
+/** The callbacks that devices want run when a batch is submitted: see {@link Batch#onSubmit}. */
 final class Departures {
   private final List<Runnable> all = new ArrayList<>();
 

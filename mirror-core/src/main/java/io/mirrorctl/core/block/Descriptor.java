@@ -49,9 +49,9 @@ class Descriptor {
   }
 
   /**
-   * The call has ended. Who waits in {@link #close} closes the file, not the last caller: that may
-   * be the thread on which the ends of all requests are told, and a dying disk can keep who closes
-   * it for long.
+   * The call has ended. The thread that waits in {@link #close} closes the file, not the last
+   * caller. That caller may be the thread that delivers all completions, and a dying disk can block
+   * the closing thread for long.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {
@@ -98,7 +98,7 @@ class Descriptor {
   void close(int file) {
     // by hand, since a child process that is being started may share the file for a moment
     Libc.setLock(file, Libc.LOCK_NONE, 0, 0);
-    // an error of close would tell of writes that were not flushed: promised to nobody
+    // an error of close would concern unflushed writes: promised to nobody
     Libc.close(file);
   }
 }

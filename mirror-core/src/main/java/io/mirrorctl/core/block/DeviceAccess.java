@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * How a file or block device is to be opened, and who else may have it meanwhile.
+ * How a file or block device is to be opened, and which other users may have it meanwhile.
  *
  * <p>A claim is known to every program that uses this class on the same host, in the same process
  * or another, by whatever path the file is reached; on network file systems with locks also on

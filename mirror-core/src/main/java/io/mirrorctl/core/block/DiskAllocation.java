@@ -36,8 +36,8 @@ final class DiskAllocation implements Allocation {
 
   /**
    * The other way takes many calls, and writes over what is not zero by then. A node that stood
-   * still among them would do so to what others have written since; hence it is only for who has
-   * the disk alone.
+   * still among them would do so to what others have written since; hence that way is only for a
+   * node that has the disk alone.
    */
   static Allocation of(DiskQueue queue, DeviceAccess access, BooleanSupplier readsZeroes) {
     var disk = new DiskAllocation(queue);

@@ -51,7 +51,7 @@ record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean sc
 
   /**
    * SCSI and NVMe disks can have a command for zeroes that writes them all, and another one to
-   * unmap. The kernel tells by which it zeroes; for NVMe it does so since 6.17.
+   * unmap. The kernel reports which one it uses to zero; for NVMe it does so since 6.17.
    */
   private static boolean unmapsByZeroes(Path disk) throws IOException {
     ImmutableList<Path> below = entries(disk.resolve("slaves"));

@@ -10,7 +10,7 @@ import java.util.Set;
 
 /**
  * The persistent reservation of one disk, as the kernel has it for SCSI and NVMe ({@code
- * linux/pr.h}): who is registered by a key may write, and nobody else.
+ * linux/pr.h}): only hosts that are registered with a key may write.
  *
  * <p>Threading: any thread; calls block for as long as the disk takes.
  */
@@ -21,8 +21,8 @@ final class DiskReservations {
   static final long PREEMPT_ABORT = 0x401870ccL;
 
   /**
-   * All who are registered may write, and all hold the reservation: it lasts until the last of them
-   * has gone, whoever dies or leaves before.
+   * All registered hosts may write, and all hold the reservation: it lasts until the last of them
+   * has gone, no matter which hosts die or leave earlier.
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
@@ -39,7 +39,7 @@ final class DiskReservations {
   private static final int NVME_CONFLICT = 0x83;
   private static final int NVME_STATUS = 0x7ff;
 
-  /** A disk tells each host once what others have done, in place of doing what it is asked. */
+  /** A disk reports once to each host what others have done, instead of doing what it is asked. */
   private static final int TRIES = 5;
 
   private final String name;
@@ -57,13 +57,14 @@ final class DiskReservations {
     return nvme.isPresent() ? nvme.get().lacksType() : new ScsiKeys(name, disk).lacksType();
   }
 
-  /** The keys of all who are registered. */
+  /** The keys of all registered hosts. */
   Set<Long> keys() throws DeviceException {
     return nvme.isPresent() ? nvme.get().read() : new ScsiKeys(name, disk).read();
   }
 
   /**
-   * Registers this host, whatever key it has: only for who has the disk for himself on this host.
+   * Registers this host, whatever key it has: only for a caller that has the disk to itself on this
+   * host.
    */
   void register(long key) throws DeviceException {
     if (!register(0, key, 0) && !register(key, key, IGNORE_KEY)) {
@@ -91,8 +92,8 @@ final class DiskReservations {
   }
 
   /**
-   * From now on only who is registered can write; false if this host is not, or if somebody has
-   * reserved the disk in another way.
+   * From now on only registered hosts can write; false if this host is not registered, or if
+   * somebody has reserved the disk in another way.
    */
   boolean reserve(long own) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {

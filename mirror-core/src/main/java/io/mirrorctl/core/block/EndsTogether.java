@@ -2,8 +2,9 @@ package io.mirrorctl.core.block;
 
 /**
  * How many ends of requests to wait for at a time. A mirrored write has two at about one time, and
- * of many a few are told at the price of one. But requests to a slow disk count too, and may have
- * no end for long: after each wait in vain more ends are told as they come.
+ * with many requests, a few ends are delivered at the cost of one. But requests to a slow disk
+ * count too, and may have no end for long: after each wait in vain more ends are delivered as they
+ * come.
  *
  * <p>Threading: used by one thread.
  */

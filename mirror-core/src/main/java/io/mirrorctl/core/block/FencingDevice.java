@@ -4,8 +4,8 @@ import java.io.IOException;
 import java.util.Map;
 
 /**
- * A device whose storage may know which node each request comes from, and can be told to take none
- * of a dead one any more.
+ * A device whose storage may know which node each request comes from, and can be made to refuse all
+ * further requests of a dead node.
  */
 public interface FencingDevice extends BlockDevice {
 
@@ -13,9 +13,12 @@ public interface FencingDevice extends BlockDevice {
   enum Fence {
     /** The storage takes no request of the victim any more, and none of its is under way there. */
     DONE,
-    /** The storage could not be told. It is before it gets the next request of this device. */
+    /**
+     * The storage could not be notified. It will be notified before it gets the next request of
+     * this device.
+     */
     BEFORE_USE,
-    /** The storage does not know whom requests come from: it cannot fence. */
+    /** The storage does not know which node requests come from: it cannot fence. */
     NOT_POSSIBLE
   }
 
@@ -31,8 +34,8 @@ public interface FencingDevice extends BlockDevice {
   Fence fence(Map<Integer, Long> victims) throws IOException;
 
   /**
-   * The same, at once: what is submitted from now on waits until the storage has been told, unless
-   * it was told before.
+   * The same, at once: what is submitted from now on waits until the storage has been notified,
+   * unless it was notified before.
    */
   void fenceFirst(Map<Integer, Long> victims);
 }

@@ -33,7 +33,7 @@ final class FileAllocation implements Allocation {
   FileAllocation(String name, OpenFile file, boolean writable) {
     this.name = name;
     this.file = file;
-    // asked behind the end of the file, where nothing is
+    // probed past the end of the file, where nothing is
     long behind = Math.ceilDiv(file.status().sizeBytes(), 1L << 20) << 20;
     this.punches = writable && Libc.fallocate(file.descriptor(), PUNCH, behind, 4096) == 0;
   }
@@ -74,7 +74,7 @@ final class FileAllocation implements Allocation {
     while (at < end && extents.size() < MOST_EXTENTS) {
       long data = Libc.lseek(fd, at, Libc.SEEK_DATA);
       if (Errno.EINVAL.is(data) || Errno.EOPNOTSUPP.is(data)) {
-        extents.add(new Extent(end - at, false, false)); // cannot tell: all may be data
+        extents.add(new Extent(end - at, false, false)); // unknown: all may be data
         return extents;
       }
       if (Errno.ENXIO.is(data)) {

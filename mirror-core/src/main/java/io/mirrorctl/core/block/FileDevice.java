@@ -62,7 +62,7 @@ public final class FileDevice implements KernelDisk {
   private final boolean readOnly;
   private final AtomicLong sizeBytes;
 
-  /** As far as is known: a disk may turn out to refuse a command that it has told of. */
+  /** As far as is known: a disk may turn out to refuse a command that it has advertised. */
   private volatile Set<DeviceFeature> features;
 
   private volatile Consumer<DiskCalls> last = _ -> {};
@@ -104,9 +104,9 @@ public final class FileDevice implements KernelDisk {
    * Opens a regular file or block device. Its size is taken now, and again by {@link #remeasure}; a
    * part of a sector at the end of a file is left out.
    *
-   * @throws DeviceException BUSY if the claim is refused, with who can be seen to have it;
-   *     READ_ONLY if it cannot be written; GONE if there is no such file; INVALID if it is neither
-   *     file nor block device, or empty; NOT_SUPPORTED if its file system has no locks
+   * @throws DeviceException BUSY if the claim is refused, naming the users that can be seen to have
+   *     it; READ_ONLY if it cannot be written; GONE if there is no such file; INVALID if it is
+   *     neither file nor block device, or empty; NOT_SUPPORTED if its file system has no locks
    */
   public static FileDevice open(Path path, DeviceAccess access) throws IOException {
     return open(path, access, true);
@@ -300,8 +300,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Only a flush that was not begun is to be tried again: the kernel tells once of what it could
-   * not write, and the next flush is good.
+   * Only a flush that was not begun is to be tried again: the kernel reports only once what it
+   * could not write, and the next flush succeeds.
    */
   static Transfer.Outcome outcomeOfFlush(int result, String name) {
     if (result == 0) {
@@ -336,7 +336,7 @@ public final class FileDevice implements KernelDisk {
           Sets.immutableEnumSet(
               Sets.difference(
                   features, EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES)));
-      zero(fd, offset, length, WriteOption.NONE); // whoever asked was told that it zeroes
+      zero(fd, offset, length, WriteOption.NONE); // callers were promised that it zeroes
     } else {
       io.check(result, "discard", length, offset);
     }

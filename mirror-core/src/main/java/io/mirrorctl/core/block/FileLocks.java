@@ -8,7 +8,7 @@ import java.nio.charset.StandardCharsets;
  *
  * <p>They are byte-range locks of an open file description (OFD): two descriptors of one process
  * exclude each other, and closing some other descriptor of the file does not drop them, as it does
- * with POSIX locks. All lie in a region far behind any data:
+ * with POSIX locks. All lie in a region far past any data:
  *
  * <pre>
  *   exclusive         write lock on the whole region
@@ -128,7 +128,7 @@ final class FileLocks {
   }
 
   private static DeviceException refused(int fd, FileStatus file, String name) {
-    Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE); // else we look like one who has it
+    Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE); // else we look like a holder
     return new DeviceException(IoFailure.BUSY, Occupants.of(file, name));
   }
 }

@@ -6,7 +6,7 @@ import java.lang.foreign.ValueLayout;
 import java.nio.file.Path;
 
 /**
- * What {@code statx} tells about a file.
+ * What {@code statx} reports about a file.
  *
  * @param directMemoryAlign of a buffer's address for direct I/O; -1 if the kernel does not say, 0
  *     if the file takes no direct I/O

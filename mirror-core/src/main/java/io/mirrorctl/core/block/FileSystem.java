@@ -41,8 +41,8 @@ enum FileSystem {
   }
 
   /**
-   * Whether this host's kernel alone serves the file: holes read as zeroes and are told from data,
-   * and a flush covers the writes of all users.
+   * Whether this host's kernel alone serves the file: holes read as zeroes and can be distinguished
+   * from data, and a flush covers the writes of all users.
    */
   boolean isLocal() {
     return this != OTHER;

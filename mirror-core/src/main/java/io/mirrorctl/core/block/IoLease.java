@@ -36,13 +36,13 @@ public interface IoLease {
   default void returned() {}
 
   /**
-   * So many of them are about to be told as {@link #returned}, though they have not: their disk
-   * does not answer, or is out for all nodes. {@link #leftReturned} follows for each that does
-   * return.
+   * This many requests are about to be reported as {@link #returned}, though they have not
+   * returned: their disk does not answer, or is out for all nodes. {@link #leftReturned} follows
+   * for each that does return.
    */
   default void leftBehind(int requests) {}
 
-  /** One that was left behind has returned. */
+  /** An abandoned request has returned. */
   default void leftReturned() {}
 
   /**

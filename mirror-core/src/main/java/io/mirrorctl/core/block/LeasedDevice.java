@@ -30,7 +30,7 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
   }
 
   /**
-   * @param onClose told before it is closed
+   * @param onClose called before the device is closed
    */
   public LeasedDevice(BlockDevice device, IoLease lease, Consumer<LeasedDevice> onClose) {
     this.device = device;
@@ -47,8 +47,8 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
   }
 
   /**
-   * The disk does not answer, or is of no use to any node any more: nobody who waits until this
-   * node's I/O has returned has to wait for what is under way there.
+   * The disk does not answer, or is of no use to any node any more: a wait for this node's I/O to
+   * return need not include what is in flight there.
    */
   public void leaveBehind() {
     requests.leaveBehind();
@@ -235,7 +235,10 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
     }
   }
 
-  /** Does not ask the lease: whoever has lost it is fenced itself, and refused by the storage. */
+  /**
+   * Does not ask the lease: a node that has lost it is fenced itself, and the storage refuses that
+   * node.
+   */
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
     return device instanceof FencingDevice fencing ? fencing.fence(victims) : Fence.NOT_POSSIBLE;

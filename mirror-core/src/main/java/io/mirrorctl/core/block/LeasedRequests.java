@@ -5,7 +5,7 @@ import java.util.Optional;
 
 /**
  * The requests of one device that were submitted and have not returned; the lease counts each of
- * them until then, or until it is left behind. Threading: any thread.
+ * them until then, or until it is abandoned. Threading: any thread.
  */
 final class LeasedRequests {
   private final IoLease lease;

@@ -284,7 +284,7 @@ final class Libc {
     }
   }
 
-  /** The place that it leaves behind means nothing: all reading and writing here is positional. */
+  /** The resulting file position means nothing: all reading and writing here is positional. */
   static long lseek(int fd, long offset, int whence) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -353,7 +353,7 @@ final class Libc {
    * read as zeroes. I/O that is still under way keeps the pages that it had.
    */
   static int discardMemory(MemorySegment memory) {
-    // the kernel would take the rest of the last page, too, whoever has it
+    // the kernel would take the rest of the last page, too, even if others use it
     long start = Math.ceilDiv(memory.address(), PAGE_BYTES) * PAGE_BYTES;
     long end = (memory.address() + memory.byteSize()) / PAGE_BYTES * PAGE_BYTES;
     if (start >= end) {

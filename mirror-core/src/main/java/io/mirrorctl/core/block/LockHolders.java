@@ -10,10 +10,10 @@ import java.util.List;
 /**
  * The processes whose open files hold a claim or a QEMU lock on a file.
  *
- * <p>The kernel does not tell who holds such a lock, so the open files of all processes are to be
- * looked at, of which a host may have a hundred thousand. What is cheap to see comes first: whether
- * there is such a lock at all, then the programs that take such locks; the others only if none of
- * these has it.
+ * <p>The kernel does not report which process holds such a lock, so the open files of all processes
+ * must be checked, and a host may have a hundred thousand. What is cheap to see comes first:
+ * whether there is such a lock at all, then the programs that take such locks; the others only if
+ * none of these has it.
  */
 final class LockHolders {
   static final String OWN = "this process itself";

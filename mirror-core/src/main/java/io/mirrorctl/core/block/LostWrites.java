@@ -6,8 +6,8 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Tells one user of a device of each of its {@link BlockDevice#losses}, once: some of what was lost
- * may be this user's, whoever else the device has told.
+ * Notifies one user of a device of each of the device's {@link BlockDevice#losses}, once: some of
+ * what was lost may be this user's, even if the device has notified other users.
  *
  * <p>Threading: any thread.
  */
@@ -32,7 +32,7 @@ public final class LostWrites {
     this.heard = new AtomicLong(heard);
   }
 
-  /** Of how many losses the user was told, or need not hear. */
+  /** How many losses were reported to the user, or need not be. */
   public long heard() {
     return heard.get();
   }
@@ -51,7 +51,7 @@ public final class LostWrites {
       if (LOSSES.contains(e.failure()) && isAnyNew(before)) {
         throw new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
       }
-      throw e; // to be repeated, perhaps: the next flush tells of losses
+      throw e; // to be repeated, perhaps: the next flush reports losses
     }
     if (isAnyNew(before)) {
       throw new DeviceException(

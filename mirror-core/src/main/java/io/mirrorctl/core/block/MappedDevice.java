@@ -62,7 +62,7 @@ record MappedDevice(int major, int minor) {
     }
   }
 
-  /** Its parts; none if that cannot be told, or if it is no device of the device mapper. */
+  /** Its parts; none if they cannot be determined, or if it is no device of the device mapper. */
   ImmutableList<Target> table() {
     int control = Libc.open(CONTROL, Libc.O_RDWR);
     if (control < 0) {
@@ -86,7 +86,7 @@ record MappedDevice(int major, int minor) {
   }
 
   /**
-   * The parts that an answer to DM_TABLE_STATUS tells of.
+   * The parts that an answer to DM_TABLE_STATUS lists.
    *
    * @param answer all of it, in the order of this machine's bytes
    * @return none if it is cut off or makes no sense

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * What Linux does not do for an NVMe namespace before versions 6.19 and 7.3: tell which keys are
+ * What Linux does not do for an NVMe namespace before versions 6.19 and 7.3: report which keys are
  * registered, and take one away. By the disk's own commands.
  */
 final class NvmeKeys {

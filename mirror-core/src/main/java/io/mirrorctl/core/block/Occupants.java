@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Who can be seen to use a file or disk, for the message of a refused claim.
+ * The visible users of a file or disk, for the message of a refused claim.
  *
  * <p>Everything here is read from {@code /proc} and {@code /sys}, which show what this user and
  * this container may see; nothing is concluded from what they do not show.

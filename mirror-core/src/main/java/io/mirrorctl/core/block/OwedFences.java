@@ -4,8 +4,9 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Nodes that a disk has to refuse and was not told of yet: it is before it gets another request.
- * Nodes come by number, with the last incarnation that is meant. Threading: any thread.
+ * Nodes that a disk has to refuse and has not been notified of yet: it is notified before it gets
+ * another request. Nodes come by number, with the last incarnation that is meant. Threading: any
+ * thread.
  */
 public final class OwedFences {
   private final Map<Integer, Long> incarnations = new ConcurrentHashMap<>();
@@ -15,7 +16,7 @@ public final class OwedFences {
     victims.forEach((node, incarnation) -> incarnations.merge(node, incarnation, Math::max));
   }
 
-  /** The same for those that the disk was not told of before; whether there were any. */
+  /** The same for those that the disk was not notified of before; whether there were any. */
   public boolean addNew(Map<Integer, Long> victims) {
     boolean any = false;
     for (Map.Entry<Integer, Long> victim : victims.entrySet()) {
@@ -39,7 +40,7 @@ public final class OwedFences {
     return !incarnations.isEmpty();
   }
 
-  /** Those that the disk has to be told of. */
+  /** Those that the disk has to be notified of. */
   public Map<Integer, Long> owed() {
     return Map.copyOf(incarnations);
   }

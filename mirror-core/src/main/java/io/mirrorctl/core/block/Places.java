@@ -22,12 +22,12 @@ final class Places {
   private final AtomicReferenceArray<Place> places;
   private final AtomicInteger taken = new AtomicInteger();
 
-  /** The next free place behind each free one. */
+  /** The next free place after each free one. */
   private final AtomicIntegerArray next;
 
   /**
    * The first free place in the low half; the high half changes with each change, as the first may
-   * be taken and given back while somebody looks at what is behind it.
+   * be taken and given back while another thread looks at its successor.
    */
   private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
 

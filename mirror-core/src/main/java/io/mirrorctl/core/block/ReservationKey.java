@@ -9,11 +9,11 @@ import java.util.UUID;
  * The key by which one life of a node is registered with a disk (docs/reference/formats.md). No two
  * lives have the same, so that what is done about an earlier one does not strike a later one.
  *
- * @param cluster 19 bits of its id, which tell its keys from those of others
+ * @param cluster 19 bits of its id, which distinguish its keys from those of others
  * @param node its number, 1 to 1024
  * @param incarnation which life of it, 32 bits
  * @param busy whether it is just putting somebody out, or leaving
- * @param guards whether somebody was put out who may still run
+ * @param guards whether a node was fenced that may still be running
  */
 public record ReservationKey(
     int cluster, int node, long incarnation, boolean busy, boolean guards) {

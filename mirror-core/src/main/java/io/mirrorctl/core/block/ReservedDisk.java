@@ -23,9 +23,9 @@ import java.util.stream.Collectors;
  * registration is taken away, and what it had under way is ended with it.
  *
  * <p>A node is registered from the opening to the closing, and reserves the disk before it first
- * writes there: till then, who else uses it is not disturbed. Who opens it must see, before that,
- * that its cluster still counts on it: a node that slept may register when the others have fenced
- * it already.
+ * writes there: until then, other users of the disk are not disturbed. Before that write, the node
+ * that opens the disk must check that its cluster still counts on the node: a node that slept may
+ * register when the others have fenced it already.
  *
  * <p>Once somebody was put out, the reservation does not end any more when all nodes leave, as he
  * may still run: the last of them stays registered.
@@ -55,10 +55,10 @@ public final class ReservedDisk implements FencingDevice {
   private final ReentrantLock turn = new ReentrantLock();
   private final Set<DeviceFeature> features;
 
-  /** As the disk knows it; changed by who has the turn. */
+  /** As the disk knows it; changed by the thread that has the turn. */
   private volatile ReservationKey own;
 
-  /** Whether this node has seen to it that only those who are registered can write. */
+  /** Whether this node has ensured that only registered nodes can write. */
   private volatile boolean reserved;
 
   private ReservedDisk(
@@ -179,7 +179,7 @@ public final class ReservedDisk implements FencingDevice {
     }
   }
 
-  /** Of those who know that somebody was put out, one stays registered; they go one by one. */
+  /** Of the nodes that know that a node was fenced, one stays registered; they leave one by one. */
   private boolean hasLeft(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
     if (!own.guards()) {
@@ -249,8 +249,8 @@ public final class ReservedDisk implements FencingDevice {
 
   /**
    * Goes a step; whether none of the victims can write any more, and nothing of them is under way.
-   * A key that has gone does not say the latter, as whoever took it away may still wait for that:
-   * it shows by its own key that it does.
+   * A key that has gone does not say the latter, as the node that removed it may still wait for
+   * that: its own key shows that it is waiting.
    */
   private boolean areOut(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = kin(reservations);

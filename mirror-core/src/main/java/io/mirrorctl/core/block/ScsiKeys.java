@@ -12,8 +12,8 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * What a SCSI disk tells of its reservations, by PERSISTENT RESERVE IN and {@code SG_IO}: before
- * Linux 6.19 its drivers do not say who is registered.
+ * What a SCSI disk reports about its reservations, by PERSISTENT RESERVE IN and {@code SG_IO}:
+ * before Linux 6.19 its drivers do not report which keys are registered.
  */
 final class ScsiKeys {
   private static final ValueLayout.OfInt WORD = JAVA_INT_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);

@@ -8,7 +8,7 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 
-/** A command by which a SCSI disk tells of itself, sent by {@code SG_IO}. */
+/** A command by which a SCSI disk describes itself, sent by {@code SG_IO}. */
 final class ScsiQuestion {
   static final long SG_IO = 0x2285;
 
@@ -17,7 +17,7 @@ final class ScsiQuestion {
   private static final int FROM_DEVICE = -3;
   private static final int CHECK_CONDITION = 2;
 
-  /** As often as a disk may have something to tell first. */
+  /** As often as a disk may have something to report first. */
   private static final int TRIES = 5;
 
   private ScsiQuestion() {}

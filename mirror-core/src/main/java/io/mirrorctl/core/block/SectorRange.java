@@ -6,7 +6,7 @@ import static com.google.common.base.Preconditions.checkArgument;
  * A half-open range of sectors of 512 bytes.
  *
  * @param start first sector
- * @param end first sector behind the range; equal to start if empty
+ * @param end first sector past the range; equal to start if empty
  */
 public record SectorRange(long start, long end) {
 

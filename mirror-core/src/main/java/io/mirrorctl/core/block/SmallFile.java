@@ -50,7 +50,7 @@ public final class SmallFile {
     return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(read(file))).toString();
   }
 
-  /** The only line of a text, without what editors put before and behind it. */
+  /** The only line of a text, without what editors put before and after it. */
   public static String onlyLine(String text) {
     String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
     return CharMatcher.anyOf("\r\n").trimTrailingFrom(line);
@@ -58,7 +58,7 @@ public final class SmallFile {
 
   /**
    * Gives a file other content, or makes it. It has the old content or the new one at any time, and
-   * lastingly the new one when this returns. Uses the name with {@code .new} behind it.
+   * lastingly the new one when this returns. Uses the name with {@code .new} appended.
    */
   public static void replace(Path file, byte[] content) throws IOException {
     Path fresh = file.resolveSibling(file.getFileName() + ".new");

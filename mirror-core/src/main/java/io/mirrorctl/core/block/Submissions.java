@@ -9,8 +9,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Direct I/O that is handed to the kernel many requests at a time, by Linux AIO. One thread tells
- * of the ends, but for those that a thread {@linkplain Batch#submitAndTell waits for} itself.
+ * Direct I/O that is handed to the kernel many requests at a time, by Linux AIO. One thread
+ * delivers the completions, except those that a thread {@linkplain Batch#submitAndTell waits for}
+ * itself.
  *
  * <p>A killed process is gone only when the kernel has ended what it was handed, so locks on files
  * outlast every write.
@@ -21,8 +22,8 @@ public final class Submissions implements Closeable {
   private static final System.Logger LOG = System.getLogger(Submissions.class.getName());
 
   /**
-   * Requests of this process that may be under way. A host has 65,536 for all unless told so, and
-   * may have fewer left.
+   * Requests of this process that may be under way. A host has 65,536 for all by default, and may
+   * have fewer left.
    */
   private static final int MOST = 2048;
 
@@ -124,8 +125,8 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Begins what threads have still to hand over that were held at one disk since the last call, and
-   * tells of the ends that they would tell of themselves.
+   * Helps threads that have been blocked at one disk since the last call: begins what they have yet
+   * to submit, and delivers the completions that they would deliver themselves.
    */
   public void helpHeld() {
     for (AioBatch held : submitting) {
@@ -199,17 +200,17 @@ public final class Submissions implements Closeable {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.PATIENT.get();
   }
 
-  /** Where requests go of whose ends this object's thread tells. */
+  /** The context for requests whose completions this object's thread delivers. */
   AioContext common() {
     return common;
   }
 
-  /** Where those go of whose ends their own thread tells. */
+  /** The contexts for requests whose own thread delivers their completions. */
   OwnContexts own() {
     return own;
   }
 
-  /** Where those go of whose ends their own thread tells while it hands over more. */
+  /** The contexts for requests whose own thread delivers completions while it submits more. */
   OwnContexts busy() {
     return busy;
   }
@@ -243,8 +244,8 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Tells of the ends of what the calling thread has handed to a context of its own. If some take
-   * long, another thread waits for them, so that no disk holds this one.
+   * Delivers the completions of what the calling thread has submitted to a context of its own. If
+   * some take long, another thread waits for them, so that no disk holds this one.
    */
   void tellOwn(AioContext context, OwnContexts from) {
     if (context.tellAll(SOON_NANOS, ends)) {
@@ -255,8 +256,8 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Tells of some ends of what the calling thread has in one of {@link #busy}. If none comes in
-   * time, another thread waits for them.
+   * Delivers some completions of what the calling thread has in one of {@link #busy}. If none comes
+   * in time, another thread waits for them.
    *
    * @param nanos how long to wait for one
    * @return what is left; unless there is more for the next call, the context is not the caller's
@@ -264,7 +265,7 @@ public final class Submissions implements Closeable {
    */
   Rest tellSome(AioContext context, long nanos) {
     int all = context.underWay();
-    // only who has nothing else to do may wait for several
+    // only a thread that has nothing else to do may wait for several
     int wanted = nanos > PATIENCE_NANOS ? EndsTogether.of(all) : 1;
     int told = wanted > 1 ? context.tell(wanted, PATIENCE_NANOS, ends) : 0;
     if (told == 0 && all > 0) {

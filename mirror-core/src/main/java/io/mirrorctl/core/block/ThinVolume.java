@@ -12,16 +12,18 @@ import java.util.function.Function;
  * is written into it later.
  */
 final class ThinVolume {
-  /** What a pool may have been told that changes nothing about that. */
+  /** Pool features that change nothing about that. */
   private static final ImmutableSet<String> HARMLESS =
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
-  /** Where a pool's features begin, behind its two disks, its block and its low water mark. */
+  /** Where a pool's features begin, after its two disks, its block and its low water mark. */
   private static final int FEATURES = 5;
 
   private ThinVolume() {}
 
-  /** As things are now: whoever runs the pool can change it. False if it cannot be told. */
+  /**
+   * As things are now: the pool's administrator can change it. False if it cannot be determined.
+   */
   static boolean isOne(FileStatus device) {
     return isOne(new MappedDevice(device.deviceMajor(), device.deviceMinor()), MappedDevice::table);
   }

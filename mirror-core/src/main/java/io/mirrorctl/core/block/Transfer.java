@@ -21,7 +21,7 @@ public abstract class Transfer {
 
     /**
      * It may be done in part or not at all, and nothing is known to be wrong: {@link
-     * BlockDevice#read} or {@link BlockDevice#write} of the same bytes will tell.
+     * BlockDevice#read} or {@link BlockDevice#write} of the same bytes will show the result.
      */
     Outcome UNFINISHED = new Unfinished();
   }
@@ -50,7 +50,7 @@ public abstract class Transfer {
   /**
    * Writes what is in the buffer.
    *
-   * @param end told the outcome, as by {@link #ended}
+   * @param end called with the outcome, as by {@link #ended}
    */
   public static Transfer write(boolean durable, Consumer<Outcome> end) {
     return new Write(durable) {
@@ -64,7 +64,7 @@ public abstract class Transfer {
   /**
    * Fills the buffer.
    *
-   * @param end told the outcome, as by {@link #ended}
+   * @param end called with the outcome, as by {@link #ended}
    */
   public static Transfer read(Consumer<Outcome> end) {
     return new Read() {
@@ -78,7 +78,7 @@ public abstract class Transfer {
   /**
    * Makes durable what was written before: for {@link BlockDevice#startFlush}.
    *
-   * @param end told the outcome, as by {@link #ended}
+   * @param end called with the outcome, as by {@link #ended}
    */
   public static Transfer flush(Consumer<Outcome> end) {
     return new Transfer(false, false) {
@@ -115,7 +115,7 @@ public abstract class Transfer {
 
   /** The same transfer, for a device that passes it on to another and wants to hear of its end. */
   public abstract static class Passed extends Transfer {
-    /** Whose end this one's user has to tell. */
+    /** The transfer whose completion the user of this one has to report. */
     protected final Transfer passed;
 
     protected Passed(Transfer passed) {

@@ -4,7 +4,8 @@ import java.io.IOException;
 import java.time.Duration;
 
 /**
- * A device behind a connection, which may lose answered writes when the far side restarts.
+ * A device accessed through a connection, which may lose answered writes when the far side
+ * restarts.
  *
  * <p>When the connection was lost with writes not yet flushed, every request fails with {@link
  * IoFailure#VOLATILE_LOSS}, also after the reconnection, until the user has said by {@link
@@ -45,7 +46,7 @@ public interface VolatileDevice extends BlockDevice {
    */
   default void hurry() {}
 
-  /** Closes it, and tells the far side that this user does not come back. */
+  /** Closes the device, and notifies the far side that this user does not come back. */
   default void detach() throws IOException {
     close();
   }

@@ -28,7 +28,7 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  * @param ticker monotonic time in nanoseconds, for intervals
  * @param wallClock calendar time, for superblocks
  * @param random for UUIDs and jitter
- * @param io runs blocking device I/O; must never queue a task behind another that blocks
+ * @param io runs blocking device I/O; must never make a task wait for another that blocks
  * @param timer starts things later; its tasks must not block
  * @param loops starts the threads of single owners
  */

@@ -29,7 +29,7 @@ public final class HostName {
     }
   }
 
-  /** The name in that many bytes; empty if it cannot be told in them. */
+  /** The name in that many bytes; empty if it cannot be expressed in that many. */
   public static String within(int bytes, String host) {
     if (host.getBytes(UTF_8).length <= bytes) {
       return host;
@@ -44,7 +44,7 @@ public final class HostName {
     return BaseEncoding.base32().lowerCase().encode(whole).substring(0, HASH_CHARACTERS);
   }
 
-  /** Whether what superblocks tell of their host is this one. */
+  /** Whether the host name that superblocks record means this host. */
   public static boolean isMeant(String told, String host) {
     return !told.isEmpty() && told.equals(within(told.getBytes(UTF_8).length, host));
   }

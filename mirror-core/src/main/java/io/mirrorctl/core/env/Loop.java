@@ -37,7 +37,7 @@ public interface Loop extends Executor, AutoCloseable {
   /**
    * A loop with a thread of its own.
    *
-   * @param broken told what a task threw; the loop goes on
+   * @param broken called with what a task threw; the loop goes on
    */
   static Loop start(String name, Thread.UncaughtExceptionHandler broken) {
     return new ThreadLoop(name, broken);

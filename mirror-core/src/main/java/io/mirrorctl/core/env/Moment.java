@@ -19,7 +19,7 @@ public record Moment(long nanos, long wallMillis) {
 
   /**
    * Nanoseconds up to a later moment, by the clock that says more; {@link Long#MAX_VALUE} if the
-   * wall clock was set back behind this one, as nothing can be said then.
+   * wall clock was set back to before this moment, as nothing can be said then.
    */
   public long nanosUntil(Moment later) {
     long byWall = later.wallMillis - wallMillis;

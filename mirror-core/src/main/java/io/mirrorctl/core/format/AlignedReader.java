@@ -10,7 +10,7 @@ import java.nio.ByteOrder;
 
 /**
  * Reads any bytes of a device by requests it accepts: aligned to its minimum block, no longer than
- * its maximum, into memory fit for direct I/O. What lies behind the end of the device is left out.
+ * its maximum, into memory fit for direct I/O. What lies past the end of the device is left out.
  */
 final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;

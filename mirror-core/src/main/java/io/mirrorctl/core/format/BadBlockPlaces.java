@@ -7,22 +7,22 @@ import java.util.Optional;
 /**
  * Where members of a clustered array have a bad-block log if it was made with one, which Linux's
  * tools do not do: two places side by side before the claim blocks. A change of the log goes to the
- * place that does not count, and counts with the superblock that tells of that place: so there is
+ * place that does not count, and counts with the superblock that points to that place: so there is
  * no half of a log, nor one that is older or newer than its superblock.
  *
  * <p>A member of any other clustered array gets a <em>temporary</em> log when it is filled and no
  * member can read some sectors. It has the log until that is empty again. The two places before the
  * usual ones mark a log as temporary; earlier releases use it like any other.
  *
- * <p>mdadm gives a log to disks that it adds to a clustered array, too, always close behind the
- * superblock. Nothing is to be logged there, as Linux's nodes would not tell each other.
+ * <p>mdadm gives a log to disks that it adds to a clustered array, too, always shortly after the
+ * superblock. Nothing is to be logged there, as Linux's nodes would not notify each other.
  *
  * <p>Units: sectors; offsets count from the superblock.
  */
 public final class BadBlockPlaces {
   static final int SECTORS = 8;
 
-  /** The least that mdadm leaves before the data unless it is told otherwise. */
+  /** The least that mdadm leaves before the data by default. */
   private static final long LEAST_DATA_OFFSET = 2048;
 
   private BadBlockPlaces() {}

@@ -133,7 +133,7 @@ public final class BitmapHeaderCodec {
     return true;
   }
 
-  /** A lockless bitmap tells sectors. */
+  /** A lockless bitmap records the chunk size in sectors. */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));
     return b.getInt(AT_VERSION) == LocklessBitmap.VERSION

@@ -14,8 +14,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Where the claim blocks lie on a member: one for each slot, in the gap behind the bitmap that
- * Linux and mdadm leave alone, right before the data.
+ * Where the claim blocks lie on a member: one for each slot, in the gap after the bitmap that Linux
+ * and mdadm leave alone, right before the data.
  *
  * @param startSector device sector of the block of slot 0
  * @param slots number of slots

@@ -7,7 +7,7 @@ import java.util.UUID;
 /**
  * What a node writes on the members of an array that it has in use: docs/reference/formats.md.
  *
- * @param array UUID of the array; a block that tells another one is left over from what was here
+ * @param array UUID of the array; a block that names another array is left over from what was here
  *     before
  * @param slot whose block it is: the node's slot, 0 for a node that has the array for itself
  * @param owner in whose name
@@ -27,7 +27,7 @@ public record ClaimBlock(
     int intervalMillis,
     long counter,
     long writtenMillis) {
-  /** The shortest and the longest interval that a block may tell. */
+  /** The shortest and the longest interval that a block may record. */
   public static final int MIN_INTERVAL_MILLIS = 100;
 
   /** See {@link #MIN_INTERVAL_MILLIS}. */

@@ -7,11 +7,11 @@ import java.nio.charset.StandardCharsets;
 import java.util.zip.CRC32C;
 
 /**
- * A claim block as bytes: docs/reference/formats.md. All that is told lies in the first 512 bytes,
- * which every disk writes whole or not at all.
+ * A claim block as bytes: docs/reference/formats.md. All content lies in the first 512 bytes, which
+ * every disk writes whole or not at all.
  */
 public final class ClaimCodec {
-  /** What is told; the rest of the block is zero. */
+  /** The size of the content; the rest of the block is zero. */
   public static final int BYTES = 512;
 
   private static final byte[] MAGIC = "mirrorctl claim\n".getBytes(StandardCharsets.US_ASCII);

@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * What an ext2, ext3 or ext4 file system tells about itself.
+ * What an ext2, ext3 or ext4 file system records about itself.
  *
  * @param made when, in seconds since 1970; 0 if it does not say
  * @param written when it was last mounted or written, likewise

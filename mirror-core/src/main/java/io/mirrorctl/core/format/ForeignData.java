@@ -31,8 +31,8 @@ public final class ForeignData {
   }
 
   /**
-   * The same of a disk that may be a member of an array, or half of one: that is not told, but who
-   * may have taken the disk since.
+   * The same of a disk that may be a member of an array, or half of one: reports not the array, but
+   * an owner that may have taken the disk since.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -73,8 +73,8 @@ public final class ForeignData {
 
   /**
    * Whether it was a member and its superblock was zeroed, by which somebody gave up what is on it;
-   * or was about to become one. The bitmap behind the superblock's place tells it, or an array
-   * without one the empty bad-block log.
+   * or was about to become one. The bitmap after the superblock's place shows this; in an array
+   * without a bitmap, the empty bad-block log does.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

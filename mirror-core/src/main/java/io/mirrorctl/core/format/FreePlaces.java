@@ -10,8 +10,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The places near both ends of a disk where a member has neither metadata nor data, and where
- * whoever else had the disk told so.
+ * The places near both ends of a disk where a member has neither metadata nor data, and where any
+ * other owner of the disk left its signature.
  *
  * @param ranges in their order on the disk
  */

@@ -7,14 +7,14 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Somebody who may have taken a disk after it was a member: a superblock of version 1.2 survives
+ * An owner that may have taken a disk after it was a member: a superblock of version 1.2 survives
  * many a partition table and pool that was put on the disk later, and what it says is history then.
  *
  * <p>Looked at is what md does not write: the 4096 bytes before the superblock, the gap before the
- * data, the space behind them. What lies in the data belongs to the array. Whoever would have
- * overwritten the superblock was there before it, and does not count; nor does a pool that was last
- * written before the array was made. An MBR counts unless what its partitions hold tells that it is
- * older; see {@link TableAge}.
+ * data, the space after the data. What lies in the data belongs to the array. An owner that would
+ * have overwritten the superblock was there before it, and does not count; nor does a pool that was
+ * last written before the array was made. An MBR counts unless the content of its partitions shows
+ * that the MBR is older; see {@link TableAge}.
  */
 public final class LaterOwner {
   private static final SectorRange SUPERBLOCK =

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.SectorRange;
 /**
  * Linux's lockless bitmap, version 6: a byte with the state of each chunk instead of a bit. Nothing
  * of it is taken over, as members may differ in chunks of any state: what was never written was
- * never made equal. Its header tells the size of chunks in sectors.
+ * never made equal. Its header records the size of chunks in sectors.
  */
 public final class LocklessBitmap {
   static final int VERSION = 6;

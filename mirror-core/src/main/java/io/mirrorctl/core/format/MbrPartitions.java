@@ -25,7 +25,7 @@ final class MbrPartitions {
 
   /**
    * Their places, as far as they lie on the device. A table counts in the logical blocks of the
-   * disk that it was made on, which it does not tell: both usual sizes are tried.
+   * disk that it was made on, but does not record their size: both usual sizes are tried.
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();

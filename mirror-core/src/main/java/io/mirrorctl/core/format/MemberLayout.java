@@ -165,7 +165,7 @@ public record MemberLayout(
     return new BitmapArea(SUPER_OFFSET + BITMAP_OFFSET, geometry, slots).range().end();
   }
 
-  /** Directly behind the bitmap, or the place of one; before 1 MiB of data there is always room. */
+  /** Directly after the bitmap, or the place of one; before 1 MiB of data there is always room. */
   private static long bblogOffset(long size, BitmapKind kind, long chunkBytes) {
     return switch (kind) {
       case CLUSTERED -> 0;

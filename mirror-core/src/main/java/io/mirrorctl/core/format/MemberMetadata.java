@@ -16,8 +16,8 @@ import java.util.Optional;
  * @param deviceSectors size of that device
  * @param superblock what was found at sector 8, or instead of it
  * @param bitmapKind what kind of bitmap superblock and bitmap header speak of
- * @param bitmapHeaders what was found at each slot, by number. If slot 0 cannot be believed there
- *     is no telling where the others are, and it stands alone; empty without bitmap
+ * @param bitmapHeaders what was found at each slot, by number. If slot 0 cannot be believed the
+ *     places of the others are unknown, and slot 0 is the only entry; empty without bitmap
  * @param bitmapArea where the slots are; empty without bitmap and if slot 0 cannot be believed
  * @param badBlockLog the sectors that cannot be read
  */
@@ -83,7 +83,9 @@ public record MemberMetadata(
     return BadBlockLog.decode(log, s.bblogShift(), reader.deviceSectors());
   }
 
-  /** Where the superblock has its log, if that is a place behind it and before the data. */
+  /**
+   * Where the superblock has its log, if that is a place after the superblock and before the data.
+   */
   private static Optional<SectorRange> badBlockPlace(Superblock s, long deviceSectors) {
     long start = s.superOffset() + s.bblogOffset();
     long end = start + s.bblogSize();

@@ -6,7 +6,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.OptionalLong;
 
-/** Looks at what volume managers write about themselves, to tell when that was. */
+/** Looks at what volume managers write about themselves, to find out when they wrote it. */
 final class Pools {
   static final String ZFS = "a member of a ZFS pool";
 

@@ -9,11 +9,11 @@ import java.util.UUID;
 import java.util.zip.CRC32C;
 
 /**
- * The label and the entries of a {@link RedoArea} as bytes: docs/reference/formats.md. All that is
- * told lies in the first 512 bytes, which every disk writes whole or not at all.
+ * The label and the entries of a {@link RedoArea} as bytes: docs/reference/formats.md. All content
+ * lies in the first 512 bytes, which every disk writes whole or not at all.
  */
 public final class RedoCodec {
-  /** What is told; the rest of the block is zero. */
+  /** The size of the content; the rest of the block is zero. */
   static final int BYTES = 512;
 
   private static final byte[] LABEL = magic("MirrorRedoLabel\n");
@@ -84,7 +84,7 @@ public final class RedoCodec {
   }
 
   /**
-   * The write that a place of an area tells of; empty if it tells of none.
+   * The write that a place of an area records; empty if it records none.
    *
    * @param block at {@link RedoArea#place}
    */

@@ -8,7 +8,7 @@ import com.google.common.hash.HashCode;
  * An atomic write that may not be in place yet.
  *
  * @param offset where it belongs in the array, in bytes
- * @param length of the data, which stands behind the entry
+ * @param length of the data, which follows the entry
  * @param writtenMillis since 1970, by the clock of the node that wrote it; for people
  * @param hash SHA-256 of the data
  */

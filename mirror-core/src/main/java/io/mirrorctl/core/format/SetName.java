@@ -6,7 +6,7 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * The name of an array as its superblocks tell it, {@code HOST:NAME} or {@code CLUSTER:NAME}, and
+ * The name of an array as its superblocks record it, {@code HOST:NAME} or {@code CLUSTER:NAME}, and
  * what names an array and a cluster can have.
  */
 public final class SetName {

@@ -11,14 +11,14 @@ import java.util.Map;
 import java.util.function.Predicate;
 
 /**
- * Bytes that tell what is on a disk: those that are met most, named in people's words. The host's
+ * Bytes that identify what is on a disk: the most common ones, named in people's words. The host's
  * libblkid knows more of file systems and volumes, and nothing of disk images.
  *
  * @param what for people
  * @param offset from the start of the device; if negative, from its end
  * @param bytes each char is one byte
- * @param takesSector8 whoever puts it on a disk also writes where a member of version 1.2 has its
- *     superblock, so that what stands beside a good one is older than that
+ * @param takesSector8 a program that puts it on a disk also writes where a member of version 1.2
+ *     has its superblock, so that what stands beside a good one is older than that
  */
 record Signature(String what, long offset, String bytes, boolean takesSector8) {
   private static final String LVM = "an LVM physical volume";

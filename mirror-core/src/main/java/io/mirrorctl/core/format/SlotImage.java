@@ -8,8 +8,8 @@ import java.util.Arrays;
 import java.util.Objects;
 
 /**
- * The bits of one slot as they were read from one member. Bits behind the last chunk have no
- * meaning on disk and are zero here.
+ * The bits of one slot as they were read from one member. Bits past the last chunk have no meaning
+ * on disk and are zero here.
  *
  * <p>Threading: immutable.
  */
@@ -85,7 +85,7 @@ public final class SlotImage {
     return chunks;
   }
 
-  /** The bytes behind the header, chunk i at byte i / 8, bit i % 8; read-only. */
+  /** The bytes after the header, chunk i at byte i / 8, bit i % 8; read-only. */
   public ByteBuffer bits() {
     return ByteBuffer.wrap(bits).asReadOnlyBuffer();
   }

@@ -43,7 +43,7 @@ import java.util.stream.Stream;
  * @param dataSize sectors for data on this device
  * @param superOffset sector of the superblock; 8 in version 1.2
  * @param recoveryOffset with {@link Feature#RECOVERY_OFFSET}: data sectors below it are rebuilt;
- *     without it, in a clustered array, who {@linkplain #isLeaving is leaving}
+ *     without it, in a clustered array, which members {@linkplain #isLeaving are leaving}
  * @param devNumber index of this device in {@code devRoles}, for good; not its role
  * @param cntCorrectedRead read errors corrected so far
  * @param deviceUuid this device
@@ -160,9 +160,9 @@ public record Superblock(
   }
 
   /**
-   * The one that counts of those on an array's disks; empty if no disk has a role. With the same
-   * events it is none of a disk that is being filled, which cannot say who {@linkplain #isLeaving
-   * is leaving}.
+   * The superblock that counts among those on an array's disks; empty if no disk has a role. With
+   * equal events it is not that of a disk that is being filled, which cannot record which members
+   * {@linkplain #isLeaving are leaving}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
     return onDisks
@@ -214,9 +214,9 @@ public record Superblock(
 
   /**
    * Whether its events let this member be one that has all data, beside the freshest superblock. It
-   * is one behind if a node has died while it changed the array. It is two behind if that change
-   * takes it out, and a second node has died while it finished the change. By no more than two
-   * changes can its number have become another disk's that is leaving now.
+   * lags by one if a node has died while it changed the array. It lags by two if that change takes
+   * it out, and a second node has died while it finished the change. By no more than two changes
+   * can its number have become another disk's that is leaving now.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -229,7 +229,7 @@ public record Superblock(
     return !has(Feature.CLUSTERED) || has(Feature.RECOVERY_OFFSET) || recoveryOffset == 0;
   }
 
-  /** What it says when all nodes go by the change: who was leaving is faulty. */
+  /** What it says when all nodes go by the change: members that were leaving are faulty. */
   public Superblock settled() {
     if (isSettled()) {
       return this;
@@ -271,8 +271,8 @@ public record Superblock(
   }
 
   /**
-   * Whether who wrote this superblock knew of the array's {@link RedoArea}. Linux and earlier
-   * releases write a time without this bit before they write data.
+   * Whether the program that wrote this superblock knew of the array's {@link RedoArea}. Linux and
+   * earlier releases write a time without this bit before they write data.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;

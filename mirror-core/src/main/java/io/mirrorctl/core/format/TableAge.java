@@ -8,24 +8,24 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * Tells whether an MBR was on a disk before the disk became a member, by what lies at the start of
- * its partitions. It is history if nobody can have used any of them since: nothing is there that
+ * Decides whether an MBR was on a disk before the disk became a member, by what lies at the start
+ * of its partitions. It is history if nobody can have used any of them since: nothing is there that
  * has a name, or a file system that is older than the array, or one that was made in the array.
- * What does not tell its time may be younger; so may all if a clock was wrong. Of data without a
- * name {@link UnnamedData} judges.
+ * What does not record its time may be younger; so may everything if a clock was wrong. Of data
+ * without a name {@link UnnamedData} judges.
  *
  * <p>A partition often begins where the array's data do and is as long. A file system there is the
  * array's own only if the array was updated after it was made, so that a later partition's is not
  * taken for it; or if the partition has no room for it.
  *
  * <p>Where a partition begins long before the array's data, as on most disks of Linux arrays, and
- * nothing is there, nobody has used it: what lies behind is the array's.
+ * nothing is there, nobody has used it: what follows is the array's.
  */
 final class TableAge {
   /** Clocks that were never set begin with 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
-  /** Whoever uses a partition writes something into so much of its beginning. */
+  /** Any user of a partition writes something within this many sectors of its start. */
   private static final long LEAST_HEAD_SECTORS =
       ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
@@ -52,7 +52,7 @@ final class TableAge {
     return true;
   }
 
-  /** Partitions that hold something, of which nothing tells what it is or how old. */
+  /** Partitions that hold something of unknown kind and age. */
   ImmutableList<SectorRange> unnamed(AlignedReader disk) throws IOException {
     var unnamed = ImmutableList.<SectorRange>builder();
     for (SectorRange place : MbrPartitions.list(disk)) {

@@ -4,13 +4,13 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * How far a slot of the bitmap had come when a member was last written: it tells a disk from an
- * older state of itself, which a snapshot may have brought back.
+ * How far a slot of the bitmap had come when a member was last written: it distinguishes a disk
+ * from an older state of itself, which a snapshot may have brought back.
  *
  * <p>It lies in the last bytes of the slot's last page, where neither bits nor anything of Linux's
  * are, and rises with every write of that page. A page goes to all members before the next one
- * begins; so after a crash a member is at most one write behind, and one that is further behind is
- * an older state.
+ * begins; so after a crash a member lags by at most one write, and one that lags further is an
+ * older state.
  *
  * @param number of the write; 0 if there is no trace
  * @param before the number that every member had when this write began
@@ -23,7 +23,7 @@ public record Trace(long number, long before, long cleared) {
   static final int BYTES = 32;
   private static final long MAGIC = 0x6563_6172_5472_694DL; // "MirTrace"
 
-  /** Whether a slot of so many chunks has room behind its bits. */
+  /** Whether a slot of so many chunks has room after its bits. */
   public static boolean hasRoom(long chunks) {
     long end = BitmapGeometry.HEADER_BYTES + Math.ceilDiv(chunks, Long.SIZE) * Long.BYTES;
     return Math.floorMod(-end, (long) BitmapGeometry.PAGE_BYTES) >= BYTES;

@@ -9,8 +9,8 @@ import java.util.List;
 
 /**
  * Data that nobody knows by name, in the partitions of a member's MBR. They are what the array
- * holds there, or somebody put them there after the disk was a member. Another member tells: it has
- * the same, or not.
+ * holds there, or somebody put them there after the disk was a member. Another member shows which:
+ * it has the same data, or not.
  */
 public final class UnnamedData {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;

@@ -5,7 +5,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 
 /**
- * Tells how long to rest so that a speed limit is kept, and how fast it went lately.
+ * Computes how long to rest so that a speed limit is kept, and how fast it went lately.
  *
  * <p>Threading: one thread; the speed may be read by any.
  */

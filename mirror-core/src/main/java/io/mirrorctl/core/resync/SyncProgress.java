@@ -22,7 +22,7 @@ public record SyncProgress(
     return totalSectors == 0 ? 100 : Math.min(100, 100.0 * doneSectors / totalSectors);
   }
 
-  /** Seconds until the end at the present speed; -1 if that cannot be told. */
+  /** Seconds until the end at the present speed; -1 if unknown. */
   public long etaSeconds() {
     return bytesPerSecond == 0 || paused
         ? -1

@@ -29,7 +29,7 @@ public final class SyncThread implements AutoCloseable {
   /** A failed pass is tried again after this time, or when the members change. */
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
-  /** So often whoever rests looks whether the permit is wanted. */
+  /** How often a resting thread checks whether the permit is wanted. */
   private static final long LOOK_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
   /** There is work that cannot begin yet: looked at again after this time, or when woken. */
@@ -338,7 +338,7 @@ public final class SyncThread implements AutoCloseable {
       lock.lock();
       try {
         waiting = null;
-        var _ = Thread.interrupted(); // whoever stops it shows in the loop
+        var _ = Thread.interrupted(); // the loop sees any request to stop
       } finally {
         lock.unlock();
       }
@@ -437,7 +437,7 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** Whoever pauses beside other nodes ends the action: it may not keep them from copying. */
+  /** A node that pauses beside other nodes ends the action: it must not keep them from copying. */
   boolean makesWay() {
     return cluster.isShared() && isPaused();
   }
@@ -446,7 +446,7 @@ public final class SyncThread implements AutoCloseable {
     return stopping || (scrub && scrubCancelled);
   }
 
-  /** Tells other nodes, if there are any, what an action copies. */
+  /** Announces to other nodes, if there are any, what an action copies. */
   Windows windows(ClusterPort.Permit permit, Windows.Course course) {
     return cluster.isShared() ? new Windows.Announced(permit, course, env) : new Windows.None();
   }

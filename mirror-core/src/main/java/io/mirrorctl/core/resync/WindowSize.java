@@ -5,7 +5,7 @@ import java.util.concurrent.TimeUnit;
 /**
  * How much is copied in one window: so much that no write waits for it longer than a bound. A
  * window is closed to others from when it is announced, at the start of the one before it, until
- * the one behind it has become the current one: while two are copied and one is announced.
+ * the one after it has become the current one: while two are copied and one is announced.
  *
  * <p>If announcing takes more than half of the bound, the bound is passed by what it takes more:
  * below a quarter of the bound for copying there would be nothing but announcing.

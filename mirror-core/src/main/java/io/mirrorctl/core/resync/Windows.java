@@ -15,7 +15,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * The windows of one action: other nodes do not write where it copies, and while it copies one
- * window they are told of the next (decision 9).
+ * window they are notified of the next (decision 9).
  *
  * <p>Contract: between {@link #enter} and the next call nobody else writes in what it returned,
  * whatever was announced ahead or went wrong with that. Announcing ahead is a task that begins when
@@ -28,7 +28,7 @@ sealed interface Windows {
   /** What will be copied, as far as is known now. */
   @FunctionalInterface
   interface Course {
-    /** The first sectors at or behind {@code from}, adjoining; about so many, or fewer. */
+    /** The first sectors at or after {@code from}, adjoining; about so many, or fewer. */
     Optional<SectorRange> ahead(long from, long sectors);
   }
 
@@ -41,7 +41,7 @@ sealed interface Windows {
   List<SectorRange> enter(List<SectorRange> batch) throws IOException;
 
   /**
-   * How long to rest before what is at or behind {@code position} if the pace wants so many
+   * How long to rest before what is at or after {@code position} if the pace wants so many
    * nanoseconds: nobody is to wait for a window in which nothing is copied.
    */
   long rest(long nanos, long position) throws IOException;
@@ -75,7 +75,7 @@ sealed interface Windows {
     private final Env env;
     private final WindowSize size = new WindowSize();
 
-    /** What other nodes were told last, or are being told. */
+    /** What was last announced to other nodes, or is being announced. */
     private List<Window> told = List.of();
 
     /** What all have answered. */

@@ -10,7 +10,7 @@ import java.util.concurrent.atomic.AtomicIntegerArray;
 
 /**
  * What every sector of an array may hold: each write of a sector has the next version of that
- * sector, and its bytes tell it, unless it wrote zeroes.
+ * sector, and its bytes show that version, unless it wrote zeroes.
  *
  * <p>Threading: a sector is written by one thread at a time, the test sees to it; everything else
  * is for any thread.

@@ -203,7 +203,7 @@ public final class SimDisk implements BlockDevice {
     return content;
   }
 
-  /** Changes whole sectors behind everybody's back, durably: silent corruption. */
+  /** Changes whole sectors durably, unnoticed by all users: silent corruption. */
   public void corrupt(long offset, byte[] data) {
     checkArgument((offset | data.length) % sizes.minimum() == 0, "not whole sectors");
     synchronized (shared) {

@@ -29,7 +29,7 @@ final class SimStorage {
   /** For every sector changed since the last flush: what it was, the durable version first. */
   private final Map<Long, List<byte[]>> olderVersions = new HashMap<>();
 
-  /** Unflushed sectors that a failed flush left behind: a later flush does not save them. */
+  /** Unflushed sectors that a failed flush did not save: a later flush does not save them. */
   private final Set<Long> doubtful = new HashSet<>();
 
   /**
@@ -94,12 +94,12 @@ final class SimStorage {
     return !pages.containsKey(offset / PAGE);
   }
 
-  /** Everything written so far is durable, except what a failed flush left behind. */
+  /** Everything written so far is durable, except what a failed flush did not save. */
   void flush() {
     olderVersions.keySet().retainAll(doubtful);
   }
 
-  /** What a failed flush left behind; in rising order. */
+  /** What a failed flush did not save; in rising order. */
   List<Long> doubtful() {
     return doubtful.stream().sorted().toList();
   }
@@ -157,7 +157,7 @@ final class SimStorage {
     doubtful.clear();
   }
 
-  /** Changes content behind the back of every cache: durable at once, no version kept. */
+  /** Changes content bypassing every cache: durable at once, no version kept. */
   void corrupt(long offset, byte[] data) {
     write(offset, data);
     makeDurable(offset, data.length);

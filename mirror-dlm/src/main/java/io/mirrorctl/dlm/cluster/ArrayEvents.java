@@ -4,9 +4,9 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.util.Optional;
 
-/** What the array's lockspace tells of who comes and goes; on the loop. */
+/** Receives the joins and departures that the array's lockspace reports; on the loop. */
 final class ArrayEvents implements LockspaceListener {
-  /** Behind each slot there is a bitmap. */
+  /** Each slot has a bitmap. */
   @Override
   public boolean takesOver() {
     return true;

@@ -49,7 +49,7 @@ final class ArrayFence {
    * @throws IOException if it does not yet
    */
   void admit(FencingDevice disk) throws IOException {
-    disks.add(disk); // before it is told of the dead: a node that dies now is not missed
+    disks.add(disk); // before the dead are fenced on it: a node that dies now is not missed
     boolean told = false;
     try {
       awaitView();
@@ -83,7 +83,7 @@ final class ArrayFence {
     disks.forEach(disk -> disk.fenceFirst(victims));
   }
 
-  /** The same for the node that left the slot behind, if it died: else it may have others. */
+  /** The same for the slot's last node, if it died: a live node may have others. */
   void fence(SlotState.NeedsTakeover gone) throws IOException {
     awaitView();
     boolean isMember =

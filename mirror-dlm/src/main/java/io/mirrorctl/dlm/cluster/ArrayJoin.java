@@ -44,8 +44,8 @@ final class ArrayJoin {
   private static final Logger LOG = LoggerFactory.getLogger(ArrayJoin.class);
 
   /**
-   * What nodes tell each other, by messages and on the members; another number does not understand
-   * it.
+   * Version of what nodes exchange, in messages and on the members; different versions are
+   * incompatible.
    */
   private static final String PROTOCOL = "2";
 

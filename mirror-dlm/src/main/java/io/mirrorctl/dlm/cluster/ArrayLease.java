@@ -23,15 +23,15 @@ final class ArrayLease implements IoLease {
   /**
    * Nothing is written before this is known.
    *
-   * @param claims where the claim blocks of each disk are: who reads one that came late knows what
-   *     it is worth
+   * @param claims where the claim blocks of each disk are: a node that reads a block that was
+   *     written late knows how far to trust it
    */
   void about(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
     harmless = Map.copyOf(claims);
   }
 
-  /** For who only reads: nobody waits until that has returned, as it changes nothing. */
+  /** For callers that only read: nobody waits for a read to return, as it changes nothing. */
   IoLease ofLooks() {
     return new IoLease() {
       @Override

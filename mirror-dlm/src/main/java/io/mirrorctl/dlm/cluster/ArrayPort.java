@@ -67,7 +67,7 @@ final class ArrayPort implements ClusterPort {
     return true;
   }
 
-  /** Without the token also of those who are about to have the array in use. */
+  /** Without the token, this includes the slots of nodes that are about to use the array. */
   @Override
   public Set<Integer> otherSlots() {
     Set<Integer> known = token.known();
@@ -131,7 +131,7 @@ final class ArrayPort implements ClusterPort {
               + " array in use; stop it there first, and assemble it again afterwards");
     }
     if (use == RedoUse.CHANGING && deaths.answer() < 0) {
-      takeover.run(); // also of who has just stopped the array, with bits set
+      takeover.run(); // also from a node that has just stopped the array with bits set
     }
     if (use == RedoUse.CHANGING && deaths.answer() < 0) { // asked last, as nobody else can die now
       throw ArrayException.failed(

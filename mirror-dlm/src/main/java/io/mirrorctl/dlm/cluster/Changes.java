@@ -249,8 +249,9 @@ final class Changes {
   }
 
   /**
-   * Returns when the other nodes have nothing under way. Who tells of a member that answers nothing
-   * may still have requests there: it is asked again, as the member may have to stay.
+   * Returns when the other nodes have nothing under way. A node that reports an unresponsive member
+   * may still have requests in flight there. That node is asked again, as the member may have to
+   * stay.
    */
   private static void holdOthers(
       Token.Held held, Supplier<Hold> message, Consumer<MemberReport> listener) throws IOException {

@@ -102,7 +102,8 @@ final class ClientDevice implements BlockDevice {
   /**
    * As clients hear of it, if somebody may do the request.
    *
-   * @param flushes an array tells of lost writes by one flush, so that one is not to be repeated
+   * @param flushes an array reports lost writes in one flush only, so that flush must not be
+   *     retried
    */
   private static DeviceException told(IOException failure, Outlook outlook, boolean flushes) {
     return switch (outlook) {

@@ -144,8 +144,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns when the {@link #lockspace} shows who has the array in use, without those that had
-   * stopped it when this was called. If nobody else has, what they left is taken over, unless that
+   * Returns when the {@link #lockspace} shows which nodes use the array, without those that had
+   * stopped it before this call. If nobody else has, what they left is taken over, unless that
    * fails; else that may have to wait for one of the others.
    */
   public void catchUp() throws IOException {

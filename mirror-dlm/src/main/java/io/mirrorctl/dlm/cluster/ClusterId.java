@@ -49,7 +49,7 @@ final class ClusterId {
           throw e;
         }
       }
-      // whoever made it, and whatever became of this: it is read
+      // read it in any case, no matter which node created it or how this commit ended
     }
   }
 

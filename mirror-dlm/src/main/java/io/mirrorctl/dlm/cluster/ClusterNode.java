@@ -102,14 +102,14 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Who decides when nodes are lost.
+   * The parties that decide when nodes are lost.
    *
    * @param arbiter whether this node goes on without them
    * @param fence asked about a dead node when the disks of this one's arrays refuse it, as far as
    *     they can
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
-    /** Whoever has a session goes on, when the lease of the dead is over. */
+    /** Every node that has a session continues once the lease of the dead nodes has expired. */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
@@ -126,7 +126,7 @@ public final class ClusterNode implements AutoCloseable {
   /** Of the arrays that are in use. */
   private final Set<ArrayFence> fences = new CopyOnWriteArraySet<>();
 
-  /** Of the last view that was told. */
+  /** Of the last view that was reported. */
   private volatile long epoch;
 
   private volatile Optional<ClaimOwner> owner = Optional.empty();
@@ -177,7 +177,7 @@ public final class ClusterNode implements AutoCloseable {
   /**
    * Joins the cluster.
    *
-   * @param self the names are told on the disks to nodes that this cluster does not reach
+   * @param self its names are recorded on the disks, for nodes that this cluster does not reach
    * @param servers gives, for the loop on which its sessions are to work, what begins them
    * @param paths what it does about members that it alone does not reach
    * @throws IOException if it cannot, saying why
@@ -220,7 +220,7 @@ public final class ClusterNode implements AutoCloseable {
                 membership.standing().incarnation()));
   }
 
-  /** The cluster's services: who is up, eject, diagnostics. */
+  /** The cluster's services: which nodes are up, eject, diagnostics. */
   public Membership membership() {
     return membership;
   }
@@ -237,8 +237,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * What lockspaces and records of this node need, beside those of its arrays. Lockspaces are to be
-   * told of every change of the view, and left before the node leaves.
+   * What lockspaces and records of this node need, beside those of its arrays. Lockspaces must be
+   * notified of every change of the view, and must be left before the node leaves.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
@@ -483,7 +483,7 @@ public final class ClusterNode implements AutoCloseable {
     return CompletableFuture.allOf(arrays.stream().map(task).toArray(CompletableFuture<?>[]::new));
   }
 
-  /** What the membership tells; on the loop. */
+  /** Receives the membership's events; on the loop. */
   private final class Above implements MembershipListener {
     @Override
     public void nodeUp(Incarnation node, long told) {
@@ -494,7 +494,7 @@ public final class ClusterNode implements AutoCloseable {
     @Override
     public void nodeDown(Incarnation node, boolean clean, long told) {
       epoch = told;
-      disksFirst.died(node); // also who left: the outcome of its last requests may not be known
+      disksFirst.died(node); // also if it left: its last requests' outcome may be unknown
       listener.nodeDown(node, clean);
     }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-/** Who orders requests of different nodes for the same block. All nodes have to agree. */
+/** Which party orders requests of different nodes for the same block. All nodes have to agree. */
 public enum Coherence {
   /**
    * The clients, as on any disk that several hosts have: if two nodes write a block at the same

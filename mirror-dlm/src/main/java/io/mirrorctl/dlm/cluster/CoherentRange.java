@@ -27,8 +27,9 @@ import java.util.function.Function;
  * kept until another node asks for it.
  *
  * <p>Contract: between {@link #enter} and {@link #exit} no other node is inside for a write, and
- * none at all if this one is inside for a write. Whoever waited when the lock was granted gets in
- * before it is given away again; whoever comes when another node waits lets that one go first.
+ * none at all if this one is inside for a write. Threads that were waiting when the lock was
+ * granted enter before it is given away again. A thread that arrives while another node waits lets
+ * that node go first.
  *
  * <p>A lock that was granted while a dead node may have left an atomic write unfinished lets nobody
  * in until that is put right. Meanwhile it is given up if another node asks for it.
@@ -213,7 +214,7 @@ final class CoherentRange {
     }
   }
 
-  /** Who waits and who comes fails from now on. */
+  /** From now on, waiting and new requests fail. */
   void end(String reason) {
     guard.lock();
     try {

@@ -45,7 +45,7 @@ final class CoherentRanges implements SharedRanges {
   }
 
   /**
-   * @param arrayBytes tells the array's size
+   * @param arrayBytes returns the array's size
    * @param unfinished whether a dead node may have left an atomic write that is still to be
    *     finished
    * @param halt ends this node's part in the cluster at once
@@ -178,7 +178,7 @@ final class CoherentRanges implements SharedRanges {
     return range;
   }
 
-  /** A slot has been taken over: who waits for that may go on. */
+  /** A slot has been taken over: threads that wait for the takeover may continue. */
   void takenOver() {
     ranges.values().forEach(CoherentRange::takenOver);
   }

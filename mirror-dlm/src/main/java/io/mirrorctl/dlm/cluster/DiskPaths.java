@@ -33,12 +33,12 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread but the loop's; methods block, but not for much longer than the limit.
  */
 final class DiskPaths {
-  /** What who reaches a member refuses its failing with. */
+  /** The reason with which a node that reaches a member refuses to fail that member. */
   static final String REACHED = "reached";
 
   private static final Logger LOG = LoggerFactory.getLogger(DiskPaths.class);
 
-  /** Hears that the array is to be given up; by who has the token, or has its I/O held. */
+  /** Notified that the array must be given up; the caller holds the token, or has its I/O held. */
   interface Listener {
     void lost(Loss loss);
   }
@@ -107,7 +107,7 @@ final class DiskPaths {
     }
   }
 
-  /** Nothing is changed any more by who has given the array up. */
+  /** A node that has given up the array changes nothing any more. */
   void checkNotLost() throws IOException {
     if (isLost()) {
       throw new IOException("this node has given the array up");

@@ -47,8 +47,8 @@ final class DisksFirst implements FenceAgent {
   }
 
   /**
-   * A node has died, whoever said so: it is fenced by this one's links too, or they owe it. Returns
-   * at once.
+   * A node has died, no matter which node reported it: this node's links fence it too, or owe the
+   * fence. Returns at once.
    */
   void died(Incarnation victim) {
     try {

@@ -54,7 +54,7 @@ final class Inbox implements MessageListener {
 
   private final DiskNameParts diskName = new DiskNameParts();
 
-  /** Sequence of the last proposal that the array was told of. */
+  /** Sequence of the last proposal that was passed to the array. */
   private int proposal;
 
   /**
@@ -250,8 +250,8 @@ final class Inbox implements MessageListener {
   }
 
   /**
-   * A fact cannot be refused. Nothing is in flight, as I/O is held: who gives up the array here has
-   * done what was asked.
+   * A fact cannot be refused. Nothing is in flight, as I/O is held: a node that gives up the array
+   * here has done what was asked.
    */
   private Answer cannotFollow(String reason) {
     if (paths.areChecked()) {

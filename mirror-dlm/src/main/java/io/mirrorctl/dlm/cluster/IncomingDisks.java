@@ -62,7 +62,7 @@ final class IncomingDisks {
     fence = guard;
   }
 
-  /** The disk under the lease; one that is closed is not told of the dead any more. */
+  /** The disk under the lease; once it is closed, dead nodes are no longer fenced on it. */
   LeasedDevice leased(BlockDevice disk) {
     return new LeasedDevice(
         disk,

@@ -26,7 +26,7 @@ import org.slf4j.LoggerFactory;
 final class LeaseGate implements IoLease {
   private static final Logger LOG = LoggerFactory.getLogger(LeaseGate.class);
 
-  /** A renewal wakes who waits; should that ever be missed, this does. */
+  /** A renewal wakes the waiting threads; if that is ever missed, this timeout wakes them. */
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
   private static final int MOST_LATE = 100;
@@ -45,7 +45,9 @@ final class LeaseGate implements IoLease {
 
   private final CompletableFuture<Void> silent = new CompletableFuture<>();
 
-  /** Completed and dropped by whoever finds that nothing is under way; guarded by the lock. */
+  /**
+   * Completed and dropped by the thread that finds that nothing is under way; guarded by the lock.
+   */
   private final List<CompletableFuture<Void>> drained = new ArrayList<>();
 
   private volatile boolean held;
@@ -121,15 +123,15 @@ final class LeaseGate implements IoLease {
   }
 
   private void tellSilent() {
-    // in this order, as what is left behind is counted there first
+    // in this order, as an abandoned request is counted there first
     if (ended != null && underWay.get() == 0 && leftBehind.get() == 0) {
       silent.complete(null);
     }
   }
 
   /**
-   * No request is submitted until {@link #resume}; complete when none is under way, but for those
-   * left behind.
+   * No request is submitted until {@link #resume}; complete when none is in flight, except
+   * abandoned ones.
    */
   CompletableFuture<Void> hold() {
     held = true;

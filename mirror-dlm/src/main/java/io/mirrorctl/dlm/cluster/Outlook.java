@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-/** Who may do what has failed on this node. */
+/** Which nodes may be able to do what has failed on this node. */
 enum Outlook {
   /** Nobody: the disks have answered, and refuse it. */
   NOBODY,

@@ -71,7 +71,7 @@ final class PathLooks {
     return paths.isLost();
   }
 
-  /** Tells of what has failed before this call. */
+  /** Returns the outlook for what failed before this call. */
   CompletableFuture<Outlook> look() {
     if (!paths.areChecked() || isLost()) {
       return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);

@@ -9,8 +9,8 @@ import java.util.Map;
 
 /**
  * Where other nodes copy, by their messages. A message has a mask of the window announced last
- * only: a window that was told before keeps the mask it had then; to who did not hear that, because
- * it came in later, all of the window counts.
+ * only: an earlier window keeps the mask it was announced with. For a node that joined later and
+ * missed that mask, the whole window counts.
  *
  * <p>Threading: one thread at a time.
  */
@@ -18,7 +18,7 @@ final class PeerWindows {
   /** By slot: the parts of each window. */
   private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
 
-  /** The node of this slot has told these; gives where it copies, and nowhere else. */
+  /** The node of this slot has announced these windows; returns exactly where it copies. */
   List<SectorRange> told(int slot, ResyncWindows windows) {
     Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());
     Map<SectorRange, List<SectorRange>> now = new HashMap<>();

@@ -26,8 +26,7 @@ import org.slf4j.LoggerFactory;
 /**
  * This node's turns as the one that copies between members, and all know what is being copied
  * (docs/protocols/array.md, Copying). A resync holds the lock {@code resync} PW, a repair of a read
- * error EX: so the node that resyncs is told, by the mode that its lock holds up, when a repair
- * waits.
+ * error EX: so the resyncing node learns that a repair waits from the mode that its lock blocks.
  *
  * <p>Threading: any thread but the loop's.
  */

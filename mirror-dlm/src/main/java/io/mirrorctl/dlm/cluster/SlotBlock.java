@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * What a node that has an array in use tells in the value block of its slot's lock, for those who
- * come in later; see docs/reference/formats.md.
+ * What a node that uses an array records in the value block of its slot's lock, for nodes that join
+ * later; see docs/reference/formats.md.
  *
  * @param active whether the node has the array in use
  * @param windows everything that it copies at the moment: at most two ranges of 1 to 2^32 - 1

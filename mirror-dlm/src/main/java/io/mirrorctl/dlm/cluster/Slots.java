@@ -20,7 +20,7 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * The locks of the array's slots: each is held PW by the node of the slot for as long as it is a
- * member, and its value block tells what that node does.
+ * member, and its value block shows what that node does.
  *
  * <p>Threading: any thread but the loop's; methods that throw block.
  */
@@ -30,7 +30,7 @@ final class Slots implements Token.Others {
   private volatile Seen seen = new Seen(Map.of(), Set.of());
 
   /**
-   * What the slots of other nodes tell.
+   * What the slots of other nodes show.
    *
    * @param blocks of slots that somebody has
    * @param unknown slots of nodes that died: what they copied nobody can say
@@ -133,13 +133,13 @@ final class Slots implements Token.Others {
     }
   }
 
-  /** Takes the lock of this node's slot; tells that it does not have the array in use yet. */
+  /** Takes the lock of this node's slot; records that the node does not use the array yet. */
   void takeOwn() throws IOException {
     ask(LockRequest.to(LockMode.PW));
     tell(SlotBlock.EMPTY);
   }
 
-  /** Tells what this node does. */
+  /** Records what this node does. */
   void tell(SlotBlock block) throws IOException {
     ask(LockRequest.to(LockMode.PW).writing(block.encode()));
   }

@@ -50,12 +50,12 @@ final class Token {
     this.others = others;
   }
 
-  /** Takes this node's place among those who hear messages, and the token. */
+  /** Takes this node's place among the receivers of messages, and the token. */
   Held join() throws IOException {
     return take(channel::join);
   }
 
-  /** Waits for the token, or joins those of this node who have it. */
+  /** Waits for the token, or joins the threads of this node that hold it. */
   Held take() throws IOException {
     return take(channel::begin);
   }
@@ -117,7 +117,7 @@ final class Token {
       this.transaction = transaction;
     }
 
-    /** For who changes members, until it is unlocked. */
+    /** The lock that a thread holds while it changes members. */
     ReentrantLock changing() {
       return changing;
     }
@@ -137,7 +137,7 @@ final class Token {
     }
 
     /**
-     * Tells all nodes; returns when all have done what it says.
+     * Sends the message to all nodes; returns when all have done what it says.
      *
      * @return what the other nodes answer to a Hold
      */
@@ -159,7 +159,7 @@ final class Token {
       return Optional.empty();
     }
 
-    /** Tells all nodes the last message before this is closed. */
+    /** Sends all nodes the last message before this is closed. */
     void finish(ClusterMessage message) throws IOException {
       lock.lock();
       try {

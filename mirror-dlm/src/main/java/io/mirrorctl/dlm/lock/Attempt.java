@@ -59,7 +59,7 @@ final class Attempt {
     return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
   }
 
-  /** Whether nobody waits, and who has the lock may have given it up. */
+  /** Whether nobody waits, and the holder of the lock may have given it up. */
   private boolean isWorthAsking(LockRecord record) {
     return RequestMark.mayBeUnused(record, member.owner())
         && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
@@ -154,8 +154,8 @@ final class Attempt {
 
   /**
    * Whether the records, read again, show that this was done though its answer was lost. All of it
-   * is one commit, so any record tells; another commit of this owner cannot have come after it. One
-   * of checks alone leaves nothing to see, and is made again.
+   * is one commit, so any one record shows it; another commit of this owner cannot have come after
+   * it. One of checks alone leaves nothing to see, and is made again.
    */
   boolean isShown() {
     if (lastWork.isEmpty()) {

@@ -6,7 +6,7 @@ import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 
-/** Who is in whose way, in a record. */
+/** Which owners block which others in a record. */
 final class Blocking {
   private Blocking() {}
 
@@ -31,7 +31,10 @@ final class Blocking {
     return Optional.ofNullable(highest);
   }
 
-  /** Whom an entry that queues waits for: what is held against it, and who comes first. */
+  /**
+   * The owners that a queued entry waits for: those that hold an incompatible mode, and those ahead
+   * of it.
+   */
   static Set<Owner> of(Entry waiting, LockRecord record) {
     LockMode wanted = waiting.state().wantedMode().orElseThrow();
     Set<Owner> behind = new HashSet<>();

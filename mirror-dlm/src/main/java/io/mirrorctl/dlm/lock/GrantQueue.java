@@ -35,7 +35,7 @@ final class GrantQueue {
     RELEASED
   }
 
-  /** The record that follows, the same one if nothing changes, and what the owner is told. */
+  /** The record that follows, the same one if nothing changes, and the outcome for the owner. */
   record Result(LockRecord record, Outcome outcome) {}
 
   private final LockRecord record;
@@ -193,7 +193,7 @@ final class GrantQueue {
         .allMatch(wanted::isCompatibleWith);
   }
 
-  /** A conversion that queues behind one which waits for it would never be served. */
+  /** A conversion queued after one that waits for it would never be served. */
   private boolean holdsUpAConversion(LockMode held) {
     return entries.stream()
         .anyMatch(entry ->

@@ -222,7 +222,7 @@ final class HeldLock implements Lock {
     return run.isPresent();
   }
 
-  /** Whether it has to be told when it holds up others. */
+  /** Whether it must be notified when it blocks others. */
   boolean hasBlockingCallback() {
     return blocking.isPresent();
   }
@@ -234,7 +234,7 @@ final class HeldLock implements Lock {
   /**
    * The mode is held from here on, as far as this node acts: by that request.
    *
-   * @return the grant as it is to be told
+   * @return the grant to report
    */
   Grant holds(Grant grant, long request) {
     uses(grant.mode());
@@ -256,8 +256,8 @@ final class HeldLock implements Lock {
 
   /**
    * Without a blocking callback a watch is of use only while the lock waits, and while it may be
-   * waited for: who then reads that others queue can release by one commit. In PW or EX there is
-   * one holder, so that a change wakes no herd.
+   * waited for: a holder that then reads that others are queued can release in one commit. In PW or
+   * EX there is one holder, so that a change wakes no herd.
    */
   private void restWatch() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -347,7 +347,7 @@ final class HeldLock implements Lock {
     return run.isPresent() && run.get().waitsFor(this);
   }
 
-  /** What happened was not told, as when the connection was lost. */
+  /** Changes were not reported, for example because the connection was lost. */
   void seeAgain() {
     record.doubt();
     follow();

@@ -7,14 +7,14 @@ import java.util.Optional;
 
 /**
  * A lock's EX that its node may keep when it is given up. While this is open the record shows EX of
- * this node and nobody who waits, so any thread may take the lock and give it up again by itself:
- * to the other nodes it is held all the time.
+ * this node and no waiters, so any thread may take the lock and give it up again by itself: to the
+ * other nodes it is held all the time.
  *
  * <p>Threading: {@link #convert}, {@link #leave} and {@link #isIdle} from anywhere, the rest on the
  * loop. The mode of the lock changes without the loop only while this is open.
  */
 final class KeptGrant {
-  /** Who takes a lock again so soon after it gave it up may keep it the next time. */
+  /** A node that takes a lock again this soon after releasing it may keep it the next time. */
   static final Duration SOON = Duration.ofSeconds(1);
 
   private static final int NEVER = Integer.MIN_VALUE;
@@ -108,10 +108,10 @@ final class KeptGrant {
   }
 
   /**
-   * The request was granted, and that is told.
+   * The request was granted, and the grant is reported.
    *
    * @param now version of the record
-   * @return as it is to be told: if nobody has changed the record since this node's last grant, its
+   * @return the grant to report: if nobody has changed the record since this node's last grant, its
    *     numbers go on from there, so that those up to the record's own are left for more
    */
   synchronized Grant granted(long by, Grant grant, int now) {

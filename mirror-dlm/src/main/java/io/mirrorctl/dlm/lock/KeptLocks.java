@@ -11,9 +11,9 @@ import java.util.Set;
 
 /**
  * Locks that stay with this node when they are given up, where it was asked to ({@link
- * Lockspace#keepLocks}). Their records go on showing EX, so nobody else can have them; whoever
- * wants one queues, as for any lock that is held, and this node then writes what it really holds.
- * It does so too when a lock was not taken for a while.
+ * Lockspace#keepLocks}). Their records go on showing EX, so nobody else can have them; a node that
+ * wants one queues, as for any held lock, and this node then writes what it really holds. It does
+ * so too when a lock was not taken for a while.
  */
 final class KeptLocks {
   /** More are not kept at once: each costs a watch. */

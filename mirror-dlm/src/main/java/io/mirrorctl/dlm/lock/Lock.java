@@ -41,7 +41,7 @@ public interface Lock {
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 
-  /** The same, told by a callback. */
+  /** The same, with the outcome passed to a callback. */
   void convert(LockRequest request, Consumer<LockOutcome> done);
 
   /**

@@ -15,7 +15,7 @@ sealed interface LockOp {
     }
   }
 
-  /** Takes back what queues; a conversion leaves its note behind. */
+  /** Cancels the queued request; a conversion's note stays at the entry. */
   record Cancel() implements LockOp {}
 
   /**

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-/** What became of a request. Every request has exactly one outcome, told once. */
+/** What became of a request. Every request has exactly one outcome, reported once. */
 public sealed interface LockOutcome {
 
   /** The mode is held. */
@@ -16,8 +16,8 @@ public sealed interface LockOutcome {
   record Cancelled() implements LockOutcome {}
 
   /**
-   * Would wait for ever: another conversion is queued that this lock's granted mode holds up, and
-   * this request would have to queue behind it. Nothing has changed.
+   * Would wait for ever: this lock's granted mode blocks another queued conversion, and this
+   * request would have to queue after that conversion. Nothing has changed.
    */
   record Deadlock() implements LockOutcome {}
 

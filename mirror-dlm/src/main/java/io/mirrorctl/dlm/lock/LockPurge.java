@@ -15,8 +15,8 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * Purges the locks of members that are gone: freezes the lockspace by a commit of its view,
- * rewrites the records in which they stand, thaws it. Whoever freezes it goes on at once; another
- * member goes on in its place when the view stands still for too long. All of it may be done twice.
+ * rewrites the records in which they stand, thaws it. The member that freezes it continues at once;
+ * another member takes over when the view stands still for too long. All of it may be done twice.
  */
 final class LockPurge {
   private static final int BATCH = 32;

@@ -12,7 +12,7 @@ import java.util.Optional;
  */
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
-  /** So many nodes may come and go until nobody is told any more that a holder died. */
+  /** After this many nodes have joined or gone, a holder's death is no longer reported. */
   static final long DEATH_IS_TOLD_GENERATIONS = 1024;
 
   /** What a resource is that nobody has used. */
@@ -74,8 +74,8 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
   }
 
   /**
-   * Whether it tells nobody anything that no record would not: nobody holds or waits, and nothing
-   * was ever written. That a holder died is told to the next ones for a long time.
+   * Whether the record says no more than a missing record would: nobody holds or waits, and nothing
+   * was ever written. A holder's death is reported to later holders for a long time.
    *
    * @param now generation of the lockspace's view
    */

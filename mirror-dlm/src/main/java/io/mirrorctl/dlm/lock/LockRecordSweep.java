@@ -22,7 +22,8 @@ import java.util.concurrent.CompletableFuture;
  * Removes records that say nothing any more, where it was asked to ({@link
  * Lockspace#removeUnused}), and makes those anew whose version has nearly come to its end. Each
  * member looks after the records that it was the last to use, some time later and many in one
- * commit; who has the first slot looks at all of them once, after those who could not.
+ * commit. The member in the first slot checks all records once, on behalf of members that could
+ * not.
  *
  * <p>Versions begin anew with a record. So each removal changes the view, which every commit of a
  * lock checks, and the {@link Numbers}, by which all members know that what they remember of

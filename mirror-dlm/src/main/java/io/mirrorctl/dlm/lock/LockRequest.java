@@ -58,7 +58,7 @@ public record LockRequest(
     return new LockRequest(mode, value, note, true, behind);
   }
 
-  /** The same, behind all conversions that wait: the DLM's QUECVT. */
+  /** The same, queued after all waiting conversions: the DLM's QUECVT. */
   public LockRequest behindOthers() {
     return new LockRequest(mode, value, note, noQueue, true);
   }

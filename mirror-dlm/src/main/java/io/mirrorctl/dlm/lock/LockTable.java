@@ -15,7 +15,7 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
     resources = List.copyOf(resources);
   }
 
-  /** One resource: who holds it, and who waits for it, first in the queue first. */
+  /** One resource: its holders, and its waiters in queue order. */
   public record Resource(String name, ValueBlock value, List<Held> held, List<Waiting> waiting) {
     public Resource {
       held = List.copyOf(held);

@@ -52,7 +52,7 @@ public interface Lockspace {
     throw new UnsupportedOperationException();
   }
 
-  /** Who is in it, as this node last read it. */
+  /** Its members, as this node last read them. */
   LockspaceView view();
 
   /**
@@ -95,8 +95,8 @@ public interface Lockspace {
    * resources zero and valid. Done also if the slot waits no more for that takeover.
    *
    * @param generation in which the slot's last member went, as {@link LockspaceListener#slot} or
-   *     {@link SlotState.NeedsTakeover} tells it: a slot that somebody else made free, and that was
-   *     given out and lost again since, is left alone
+   *     {@link SlotState.NeedsTakeover} reports it: a slot that somebody else made free, and that
+   *     was given out and lost again since, is left alone
    * @param zeroed at most 32
    */
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
@@ -124,7 +124,7 @@ public interface Lockspace {
    * until another node asks for it or it was not taken for a while. To the other nodes it is held
    * in EX all the time: should the node die meanwhile, the value block is not valid.
    *
-   * <p>Only locks whose value block is zero and that have no notes are kept. A grant tells the
+   * <p>Only locks whose value block is zero and that have no notes are kept. A grant reports the
    * notes as this node last saw them.
    */
   default void keepLocks() {}
@@ -135,7 +135,7 @@ public interface Lockspace {
    */
   void nodesGone();
 
-  /** Reads who holds and who waits; fails with a {@code StoreException} when the session ends. */
+  /** Reads the holders and waiters; fails with a {@code StoreException} when the session ends. */
   CompletableFuture<LockTable> table();
 
   /** The same of one resource alone; without it if there is no record of it. */

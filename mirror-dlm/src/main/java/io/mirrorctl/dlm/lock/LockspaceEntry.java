@@ -51,7 +51,7 @@ final class LockspaceEntry {
     new ViewChange(member, follower, this::next, this::done).start();
   }
 
-  /** Whoever comes first settles how the lockspace is for all who come later. */
+  /** The first node to join fixes the lockspace's settings for all that join later. */
   private Optional<JoinOutcome> refusal(ViewRecord now) {
     if (now.isDeserted(member::isGone)) {
       return Optional.empty();
@@ -93,7 +93,7 @@ final class LockspaceEntry {
   }
 
   /**
-   * If nobody is there who could take a slot over, and none is free, a slot that waits for it: what
+   * If no member could take a slot over and no slot is free, a slot that waits for a takeover: what
    * its last member left is this node's own then.
    */
   private static OptionalInt place(ViewRecord now) {

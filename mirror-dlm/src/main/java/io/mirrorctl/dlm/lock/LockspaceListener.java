@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * Told on the lockspace's loop who comes and goes: the same in the same order on every member, each
- * member from the generation in which it joined. Between {@link #prep} and {@link #done} no grant
- * and no blocking callback is told. Requests may be made at any time; those made before {@link
- * #done} wait for it.
+ * Notified on the lockspace's loop when members join or go. Every member gets the same events in
+ * the same order, from the generation in which it joined. Between {@link #prep} and {@link #done}
+ * no grant and no blocking callback is delivered. Requests may be made at any time; those made
+ * before {@link #done} wait for it.
  *
  * <p>Source of the order: the DLM's {@code dlm_lockspace_ops}.
  */
@@ -14,8 +14,8 @@ public interface LockspaceListener {
    * after {@link Lockspace#takenOver} then. If not, a node that finds no free slot as it joins gets
    * the one that has waited longest. Asked once, at the join.
    *
-   * <p>Who hears of such slots is taken for one who takes them over: this says yes if {@link #slot}
-   * is overridden.
+   * <p>A listener that is notified of such slots is assumed to take them over: this returns true if
+   * {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {
@@ -29,14 +29,14 @@ public interface LockspaceListener {
   /**
    * Members died; lock activity stands still.
    *
-   * @param generation that {@link #done} will tell
+   * @param generation that {@link #done} will report
    */
   default void prep(long generation) {}
 
   /**
    * A member died, its locks are purged, its slot waits for a takeover; once for each that died.
-   * Not told of one that left. Who overrides this calls {@link Lockspace#takenOver}, or says by
-   * {@link #takesOver} that nobody does.
+   * Not called for a member that left. A listener that overrides this calls {@link
+   * Lockspace#takenOver}, or declares through {@link #takesOver} that nobody does.
    */
   default void slot(int slot, int node, long generation) {}
 

@@ -384,7 +384,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return state == State.LEFT || state == State.HALTED;
   }
 
-  /** Whether a grant or a blocking callback of that record may be told. */
+  /** Whether a grant or a blocking callback of that record may be delivered. */
   boolean mayTell(LockRecord record) {
     if (!isJoined() || !follower.isSettled()) {
       return false;

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.lock;
 import java.util.List;
 
 /**
- * Who is in a lockspace.
+ * The members of a lockspace.
  *
  * @param generation rises by one with every change of the slots
  * @param slots by number; as many as the lockspace may have

@@ -33,7 +33,7 @@ abstract class LoopTasks {
     }
   }
 
-  /** Calls out to code that is not ours: what it throws is told to the loop, not to us. */
+  /** Calls out to code that is not ours: what it throws goes to the loop, not to us. */
   final void tell(Runnable callback) {
     try {
       callback.run();
@@ -80,7 +80,7 @@ abstract class LoopTasks {
             }));
   }
 
-  /** What the store says of it, not what is behind that. */
+  /** The store's own exception, not its underlying cause. */
   private static Throwable why(Throwable failure) {
     return Throwables.getCausalChain(failure).stream()
         .filter(StoreException.class::isInstance)

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * Who has a lock: one slot's member of a lockspace.
+ * The owner of a lock: one slot's member of a lockspace.
  *
  * @param slot in the lockspace, from 0
  * @param incarnation of the node in it, see {@link Standing#incarnation}

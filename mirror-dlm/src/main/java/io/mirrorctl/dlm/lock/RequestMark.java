@@ -8,7 +8,10 @@ import io.mirrorctl.dlm.lock.LockRecord.State;
  * know of them take them for part of the number.
  */
 final class RequestMark {
-  /** Whoever got EX by it may have given it up and kept it ({@link KeptLocks}): ask, then see. */
+  /**
+   * An owner that got EX with this request may have given it up and kept it ({@link KeptLocks}):
+   * ask, then see.
+   */
   private static final long MAY_BE_KEPT = 1L << 62;
 
   /** Queues only until it is known that the lock is in use. */

@@ -10,7 +10,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
-/** Which nodes have slots, in all lockspaces of a store, for who is in none of them. */
+/** Which nodes have slots, in all lockspaces of a store, for callers that are in none of them. */
 public final class Tenures {
   private Tenures() {}
 
@@ -50,7 +50,7 @@ public final class Tenures {
 
   /**
    * The slots of one lockspace, none if nobody has ever made it. At least as new as anything that
-   * this session has been told. Fails with a {@link StoreException}.
+   * this session has seen. Fails with a {@link StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
     String path = new LockspaceZnodes(name).view();

@@ -8,9 +8,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What this node knows of one entry, and whether that may be old. Each change that is told raises
- * the version the entry has at least; so one's own commits, whose versions one knows, cost no read.
- * An entry may be removed and made anew, and its version begins anew then: see {@link
+ * What this node knows of one entry, and whether that may be old. Each reported change raises the
+ * lowest version that the entry can have; so one's own commits, whose versions one knows, cost no
+ * read. An entry may be removed and made anew, and its version begins anew then: see {@link
  * LockRecordSweep}.
  */
 final class Tracked<T> {
@@ -69,7 +69,7 @@ final class Tracked<T> {
     return version != UNREAD;
   }
 
-  /** A change was told. */
+  /** A change was reported. */
   void changed() {
     atLeast = Math.max(atLeast, version) + 1;
   }

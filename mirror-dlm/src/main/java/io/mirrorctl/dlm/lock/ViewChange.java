@@ -20,7 +20,7 @@ final class ViewChange {
   /**
    * @param change what is to follow the view; empty if it is as it should be; the view itself if it
    *     is, but only if no other has followed it yet
-   * @param done told the view that is as it should be
+   * @param done called with the view that is as it should be
    */
   ViewChange(
       LockspaceMember member,

@@ -3,7 +3,9 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.lock.ViewRecord.Event;
 import java.util.List;
 
-/** Keeps up with the lockspace's view and tells the listener what happened, in its order. */
+/**
+ * Keeps up with the lockspace's view and reports its events to the listener, in the view's order.
+ */
 final class ViewFollower {
   private static final int UNKNOWN = Integer.MIN_VALUE;
 
@@ -60,7 +62,7 @@ final class ViewFollower {
     recovery.stop();
   }
 
-  /** From here on the listener is told what comes after that generation. */
+  /** From here on the listener is notified of the events after that generation. */
   void deliverAfter(long generation) {
     delivered = generation;
     prepared = generation;

@@ -15,7 +15,7 @@ import java.util.function.LongPredicate;
 import java.util.stream.IntStream;
 
 /**
- * Who is in a lockspace, as it is stored; what follows it is made by its methods alone.
+ * The members of a lockspace, as stored; only its own methods make the next view.
  *
  * @param generation rises by one with every change of the slots
  * @param dying slots whose members are dead and whose locks are being purged; while there are any,
@@ -29,7 +29,10 @@ record ViewRecord(
     Map<String, String> parameters,
     List<Event> log) {
 
-  /** A member that has slept through more cannot tell its listener what happened, and halts. */
+  /**
+   * A member that has missed more generations cannot report their events to its listener, and
+   * halts.
+   */
   static final int LOG_GENERATIONS = 64;
 
   /** What happened to a slot. */
@@ -63,7 +66,7 @@ record ViewRecord(
         List.of());
   }
 
-  /** Whether nobody is there but members who are gone: what they had agreed upon binds nobody. */
+  /** Whether all of its members are gone: what they had agreed upon binds nobody. */
   boolean isDeserted(LongPredicate isGone) {
     return slots.stream()
         .noneMatch(

@@ -15,7 +15,7 @@ final class Watching {
   private boolean wanted;
 
   /**
-   * @param onInPlace told when the watch has come to be in place: what changed before is not told
+   * @param onInPlace called once the watch is in place: earlier changes are not reported
    */
   Watching(LockspaceMember member, String path, Runnable onChange, Runnable onInPlace) {
     this.member = member;

@@ -15,7 +15,7 @@ public interface Arbiter {
    * The case at hand.
    *
    * @param survivors members of the view to come, this node among them
-   * @param dead who is missing
+   * @param dead the missing nodes
    * @param accused survivors that others reported as unreachable before this question
    */
   record Question(
@@ -41,8 +41,8 @@ public interface Arbiter {
   }
 
   /**
-   * Everybody wins, and the first becomes the winner: whoever still has a session has the majority
-   * of the ZooKeeper servers on its side, and there is only one such majority.
+   * Everybody wins, and the first becomes the winner: a node that still has a session has the
+   * majority of the ZooKeeper servers on its side, and there is only one such majority.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

@@ -323,7 +323,7 @@ final class ClusterMember {
         });
   }
 
-  /** Ends this incarnation and tells the node above. */
+  /** Ends this incarnation and notifies the node above. */
   void halt(HaltCode code, String why) {
     if (phase == Phase.OVER || phase == Phase.LEAVING || seat == null) {
       return;
@@ -583,7 +583,7 @@ final class ClusterMember {
     } else if (phase != Phase.OVER) {
       over("closed");
     } else if (seat != null) {
-      // it halted, and may be about to tell that its I/O is over; what hangs is a death
+      // it halted, and may be about to report that its I/O is over; what hangs is a death
       loop.after(settings.ioMargin().multipliedBy(2), seat.link()::close);
     }
   }

@@ -66,7 +66,7 @@ final class Deaths {
   private final Map<Incarnation, Said> said = new HashMap<>();
   private final Set<Incarnation> told = new HashSet<>();
 
-  /** Who has, or had, the respite. */
+  /** Nodes that have, or had, the grace period. */
   private final Set<Incarnation> spared = new HashSet<>();
 
   /** Earlier lives of this node whose end is waited for, or has come. */
@@ -78,7 +78,7 @@ final class Deaths {
   private boolean closed;
 
   /**
-   * @param progress told when {@link #sure} may say something else
+   * @param progress called when {@link #sure} may return something else
    */
   Deaths(
       Store store,
@@ -110,7 +110,7 @@ final class Deaths {
     return view.members().stream().filter(m -> !m.isOut() && peers.isAway(m.id())).toList();
   }
 
-  /** Those among them who may be taken out of the view; sees to it that the others will be. */
+  /** The pending members that may be removed from the view; ensures that the others will be. */
   Set<Incarnation> sure(View view) {
     said.keySet().removeIf(id -> view.member(id).isEmpty());
     told.removeIf(id -> view.member(id).isEmpty());
@@ -125,18 +125,18 @@ final class Deaths {
   }
 
   /**
-   * The view as it has to be, with those that are away or have left: without who is surely dead,
-   * and a regroup goes on without who is only quiet, or is put off. The same view if there is
-   * nothing to be done. Who has to stay in it is {@link #marked}.
+   * The view as it has to be, given the members that are away or have left. Surely dead members are
+   * removed; a regroup continues without members that are only quiet, or is put off. The same view
+   * if there is nothing to be done. Members that have to stay in it are {@link #marked}.
    */
   View onward(View now) {
     return marked(onward(now, sure(now)));
   }
 
   /**
-   * The view with a mark on those who can write no more by the word of this node's agent, or of
-   * this node, whose earlier lives they were. The others need not ask then, and may have nobody to
-   * ask.
+   * The view with a mark on members that can no longer write, as confirmed by this node's agent, or
+   * by this node for its own earlier incarnations. The others need not ask then, and may have
+   * nobody to ask.
    */
   View marked(View now) {
     View next = now;
@@ -305,7 +305,7 @@ final class Deaths {
     }
   }
 
-  /** If this node has slept, the word of the other may be there, and not have been told yet. */
+  /** If this node was paused, the other node's confirmation may be stored but not yet reported. */
   private void askUnlessVouched(Incarnation id) {
     loop.when(
         store.read(MembershipZnodes.VIEW),
@@ -316,7 +316,7 @@ final class Deaths {
           if (failure == null && entry.filter(newest -> isOpen(newest, id)).isPresent()) {
             ask(id);
           } else {
-            // what has changed is told by itself
+            // the change is reported separately
             said.remove(id);
           }
         });

@@ -7,8 +7,8 @@ import java.util.Optional;
 
 /**
  * Whether the cluster requires fencing, as this node knows it: then no death is sure before a node
- * with a fence agent, or an operator, has said that the dead can write no more. Changed only
- * together with the view, so who commits a change of the view goes by the newest rule.
+ * with a fence agent, or an operator, has said that the dead can write no more. The rule changes
+ * only together with the view, so a node that commits a change of the view follows the newest rule.
  *
  * <p>Nodes of the first release do not know the rule: each waits for its own agent, and for none if
  * it has none. {@code mirrorctl nodes} and the log name them.
@@ -56,7 +56,7 @@ final class Fencing {
         (found, failure) -> {
           reading = false;
           if (failure != null) {
-            // the session is over, which is told by itself
+            // the session is over, which is reported separately
             stale = true;
           } else if (stale) {
             read();

@@ -63,7 +63,7 @@ record FencingChange(ClusterMember member, boolean required) {
             new ServiceResult.Transient(dead.id() + " is dead and has to be fenced before"));
   }
 
-  /** Who has a fence agent, or may have one, and so keeps fencing required. */
+  /** Reports the nodes that have a fence agent, or may have one, and so keep fencing required. */
   private Optional<ServiceResult> agents(View now) {
     Peers peers = member.link().peers();
     if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {

@@ -22,8 +22,8 @@ import java.util.function.Consumer;
 
 /**
  * The way in: from a session to a place in the view. Fixes or takes over the cluster's settings,
- * waits for what the dead have left behind, and enters the view by one commit together with its
- * member and its lease entry. What comes after is the affair of {@link ClusterMember}.
+ * waits for the remains of dead nodes, and enters the view by one commit together with its member
+ * and its lease entry. What comes after is the affair of {@link ClusterMember}.
  *
  * <p>Threading: the loop.
  */
@@ -45,7 +45,7 @@ final class Joining {
     /** Something has to happen before. */
     record Wait(String what) implements Step {}
 
-    /** The others know now who can write no more by this node's word. */
+    /** The others now know which nodes can no longer write, as confirmed by this node. */
     record Marked() implements Step {}
 
     /** The settings are others than those that were read. */

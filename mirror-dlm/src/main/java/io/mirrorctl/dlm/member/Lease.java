@@ -10,9 +10,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * This node's permission to do I/O (docs/protocols/membership.md, The lease). It ends a fixed time
  * after the last answered renewal was <em>sent</em>, by the monotonic or the wall clock, whichever
- * says so first; so a process that slept finds it over before it does anything else. A wall clock
- * that was set back behind the moment of that renewal ends it too, until the next one: nothing can
- * be said then.
+ * says so first; so a process that slept finds it over before it does anything else. Setting the
+ * wall clock back to before that renewal also ends the lease, until the next renewal: the lease's
+ * age is unknown then.
  *
  * <p>Threading: one thread renews; any thread asks, without a lock. Not covered: a pause between
  * the question and the system call, and a machine whose clocks were both stopped.

@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A session and what it tells about the cluster: the view, the signs of life of its members, and
+ * A session and what it reports about the cluster: the view, the heartbeats of its members, and
  * which deaths are sure. Threading: the loop.
  */
 final class Link {
@@ -139,7 +139,7 @@ final class Link {
         });
   }
 
-  /** Tells nothing any more and ends the session. */
+  /** Stops reporting and ends the session. */
   void close() {
     if (!closed) {
       closed = true;

@@ -9,7 +9,7 @@ import java.util.SortedMap;
  * What a member says of itself in its own ephemeral entry, and others after an ejection:
  * docs/reference/formats.md.
  *
- * @param poison who ejected it and why; empty as long as nobody did
+ * @param poison which node ejected it and why; empty as long as nobody did
  */
 record MemberRecord(
     Incarnation id,

@@ -21,7 +21,7 @@ import java.util.regex.Pattern;
  * @param stageLimit a member that does not pass a stage of a regroup in this time is ejected
  * @param arbitrationTimeout an arbiter that has not answered by then has said no
  * @param equaliser an arbiter's yes counts no sooner than this after it was asked, unless this node
- *     is the quorum owner: so the owner, who defends, wins where both could
+ *     is the quorum owner: so the defending owner wins where both could
  * @param fenceRetry time until a fence agent that said "not yet" is asked again
  */
 public record MemberSettings(

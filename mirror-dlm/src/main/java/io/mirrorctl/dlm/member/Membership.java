@@ -25,9 +25,9 @@ public interface Membership extends AutoCloseable {
 
   /** Whether an answer may wait for the end of a regroup. */
   enum Wait {
-    /** The answer tells what holds when the regroup under way, if any, is over. */
+    /** The answer shows what holds when the regroup under way, if any, is over. */
     FOR_REGROUP,
-    /** The answer tells what holds now. */
+    /** The answer shows what holds now. */
     NO
   }
 
@@ -45,8 +45,8 @@ public interface Membership extends AutoCloseable {
   }
 
   /**
-   * Joins: announces version and parameters, waits for what an earlier incarnation of this node
-   * left behind, enters the view, and takes part in the regroup that tells everybody.
+   * Joins: announces version and parameters, waits for the remains of an earlier incarnation of
+   * this node, enters the view, and takes part in the regroup that notifies all nodes.
    *
    * @param timeout the node is either a member by then, or gives up and is none. It should be
    *     longer than the connector needs to give up: else the answer cannot say what the servers
@@ -70,8 +70,8 @@ public interface Membership extends AutoCloseable {
   /**
    * Puts another node out: it can renew its lease no more, and leaves the view when the lease is
    * surely over and the fence agent has said yes, with or without its consent. Complete when it can
-   * not renew any more; {@link MembershipListener#nodeDown} tells the rest. Of a node that is
-   * already gone, it tells the operator's word.
+   * no longer renew; {@link MembershipListener#nodeDown} reports the rest. For a node that is
+   * already gone, this passes on the operator's confirmation.
    *
    * @param reason shown to the victim and in the diagnostics
    */
@@ -138,7 +138,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, who wins an arbitration that others could win too. While the
+   * Makes a node the quorum owner, which wins an arbitration that others could win too. While the
    * place is vacant any member can give it to itself or to another active one; then the owner alone
    * can hand it on. If a regroup is under way, or comes in between, and has an arbitration, only
    * its winner can have the place: another node is refused, with the one that won.
@@ -163,7 +163,7 @@ public interface Membership extends AutoCloseable {
   /**
    * Runs the task on the loop whenever {@link Standing#view()} has changed, from now on, and when
    * this incarnation is over ({@link Standing#end}): for the lockspaces of this node, which are
-   * told by {@code Lockspace::nodesGone}.
+   * notified through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 

@@ -31,8 +31,8 @@ public interface MembershipListener {
 
   /**
    * A member is dead, and its lease over, but it is not fenced: nothing comes of its death before a
-   * fence agent says yes, or an operator ejects it with {@link Membership.Vouch#FENCED}. Told once,
-   * also while this node joins.
+   * fence agent says yes, or an operator ejects it with {@link Membership.Vouch#FENCED}. Called
+   * once, also while this node joins.
    */
   default void unfenced(Incarnation node, String why) {}
 

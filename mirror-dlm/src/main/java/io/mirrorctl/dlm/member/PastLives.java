@@ -15,7 +15,7 @@ import java.util.concurrent.CompletableFuture;
 public final class PastLives {
   private static final int MOST = 100;
 
-  /** The session tells it from one of the same numbers in another ensemble. */
+  /** The session distinguishes it from an incarnation with the same numbers in another ensemble. */
   private record Life(Incarnation id, long session) {}
 
   private final Map<Life, CompletableFuture<Void>> ends =

@@ -15,9 +15,9 @@ import java.util.stream.Collectors;
  * The signs of life of the members, as this node sees them: when each renewed its lease for the
  * last time, and which can renew no more, because their session is over or they were ejected.
  *
- * <p>A renewal was sent before its change is told here; and one that this node may have missed was
- * sent before this node was connected (again). So a lease is over, by any clock that keeps time,
- * its length after {@link #sinceRenewal} began.
+ * <p>A renewal was sent before its change is reported here; and one that this node may have missed
+ * was sent before this node was connected (again). So a lease is over, by any clock that keeps
+ * time, its length after {@link #sinceRenewal} began.
  *
  * <p>The end of a session says nothing about that: ZooKeeper's leader restarts the timer of a
  * session late, or not at all, for writes that come through a follower. So it may end a session
@@ -29,7 +29,10 @@ final class Peers {
   private static final class Track {
     private long seenNanos;
 
-    /** Silence beyond this is no matter of chance; of nobody who has gone by its own word. */
+    /**
+     * A longer silence is not chance; unlimited for a member that has itself announced that it is
+     * gone.
+     */
     private long patienceNanos = Long.MAX_VALUE;
 
     private Optional<Long> missedNanos = Optional.empty();
@@ -48,7 +51,7 @@ final class Peers {
   private final Map<Incarnation, Track> tracks = new HashMap<>();
 
   /**
-   * @param changed told when somebody is found to be away, or to live, or what it is
+   * @param changed called when a node is found to be away or alive, or its record becomes known
    */
   Peers(Store store, OwnLoop loop, Ticker ticker, Runnable changed) {
     this.store = store;

@@ -21,7 +21,7 @@ final class Regroup {
   /**
    * Starts a regroup, or starts the one under way again with a higher epoch.
    *
-   * @param dead whose lease is surely over, and who are surely fenced
+   * @param dead nodes whose lease has surely expired, and that are surely fenced
    * @param joiner to be let in
    */
   static View begin(View now, Set<Incarnation> dead, Optional<ViewMember> joiner, String cause) {
@@ -97,7 +97,7 @@ final class Regroup {
     return advance(arbitrated(next.with(members), now));
   }
 
-  /** The winner of the last arbitration, if all who are missing since have lost it. */
+  /** The winner of the last arbitration, if all nodes that have gone missing since then lost it. */
   private static Optional<Incarnation> wonBefore(View now, View next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
     missing.addAll(next.ids(m -> m.state() == ViewMember.State.QUIET));
@@ -135,7 +135,8 @@ final class Regroup {
   /**
    * With the question of the arbiters answered: are they asked?
    *
-   * @param before if one has won there against all who are missing now, it has won here too
+   * @param before if a node has won there against all nodes that are missing now, it has won here
+   *     too
    */
   private static View arbitrated(View view, View before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == ViewMember.State.UP));
@@ -249,7 +250,7 @@ final class Regroup {
     return now.member(who).map(m -> now.with(m.withWord())).orElse(now);
   }
 
-  /** Whether all who could win the arbitration of this regroup have lost it. */
+  /** Whether all nodes that could win the arbitration of this regroup have lost it. */
   static boolean lostByAll(View view) {
     return view.stage() == Stage.HOLD
         && view.arbitrate()
@@ -293,8 +294,8 @@ final class Regroup {
 
   /**
    * Whether a member that can renew its lease no more has its I/O held and will not let it run
-   * again: it has said so, and has not been told otherwise since. What it does in SETTLE is I/O of
-   * another kind.
+   * again: it has said so, and has not been instructed otherwise since. What it does in SETTLE is
+   * I/O of another kind.
    */
   static boolean isQuiet(View view, ViewMember member) {
     return switch (view.stage()) {

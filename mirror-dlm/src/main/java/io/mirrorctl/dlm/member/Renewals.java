@@ -24,7 +24,7 @@ final class Renewals {
   /** What the node hears. */
   interface Listener {
     /**
-     * A renewal was answered: all changes that were committed before it have been told.
+     * A renewal was answered: all changes that were committed before it have been reported.
      *
      * @param sent when it was sent
      */
@@ -152,7 +152,7 @@ final class Renewals {
     }
   }
 
-  /** The next renewal is tried in its time. The end of the session is told by itself. */
+  /** The next renewal is tried in its time. The end of the session is reported separately. */
   private void refused(Throwable failure) {
     String why = String.valueOf(failure.getMessage());
     if (!(failure instanceof SessionLostException) && !refusal.equals(why)) {

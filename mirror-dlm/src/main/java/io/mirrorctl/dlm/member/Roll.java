@@ -10,7 +10,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 
 /**
- * Who is in a cluster by its records, for who is not in it.
+ * The nodes of a cluster according to its records, for callers outside it.
  *
  * @param nodes the numbers of all in the view, those included that are not surely dead yet
  * @param unaware those of them whose release takes the name of a number for fixed

@@ -16,7 +16,7 @@ import org.slf4j.LoggerFactory;
 
 /**
  * This node's place in the view: renews its lease, does its part of each stage of a regroup, ejects
- * who does not keep up, and takes out of the view who is surely dead or has left.
+ * members that do not keep up, and removes from the view those that are surely dead or have left.
  *
  * <p>Threading: the loop; the lockspaces' questions may come from anywhere.
  */
@@ -38,7 +38,10 @@ final class Seat implements Standing {
   private long epoch;
   private Stage stage = Stage.STABLE;
 
-  /** Who has not passed the view's stage, and since when this node knows of no progress of it. */
+  /**
+   * Members that have not passed the view's stage, and since when this node has seen no progress
+   * from each.
+   */
   private final Map<Incarnation, Owed> owed = new HashMap<>();
 
   private boolean removing;
@@ -149,9 +152,9 @@ final class Seat implements Standing {
   }
 
   /**
-   * Ejects who had not kept up when a renewal was sent that has been answered: all that happened
-   * until then has been told. What came later may still stand in the loop's queue behind the
-   * answer, if this node has slept.
+   * Ejects members that had not kept up when a renewal, now answered, was sent: all events until
+   * then have been reported. If this node was paused, later events may still be in the loop's queue
+   * after the answer.
    */
   private void judge(long sent) {
     View view = link.view().view();
@@ -294,7 +297,10 @@ final class Seat implements Standing {
         });
   }
 
-  /** Takes out of the view who is surely dead or has left, and goes on without who is away. */
+  /**
+   * Removes members that are surely dead or have left from the view, and continues without those
+   * that are away.
+   */
   void act(View now) {
     Optional<String> poison = link.peers().poison(self);
     if (poison.isPresent() && !isOver()) {

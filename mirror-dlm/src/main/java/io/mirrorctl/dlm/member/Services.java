@@ -122,7 +122,7 @@ final class Services {
 
   /**
    * After a halt, when no I/O can take effect any more: nobody has to wait for the lease. Ends the
-   * session also if that cannot be told any more.
+   * session even if the halt can no longer be recorded.
    */
   void farewell(Link link) {
     Incarnation self = member.self().orElseThrow();

@@ -22,7 +22,7 @@ public enum Stage {
   SETTLE,
   /** I/O runs again. */
   RESUME,
-  /** The nodes above hear who came and who went. */
+  /** The nodes above are notified of which members joined and which went. */
   TELL,
   /** No regroup is under way. */
   STABLE;

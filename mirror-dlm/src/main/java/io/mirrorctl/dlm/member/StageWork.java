@@ -11,9 +11,8 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * What this node does in each stage of a regroup. One stage at a time; the news of a view are told
- * once, in the order in which the view has them, however often the regroup started again.
- * Threading: the loop.
+ * What this node does in each stage of a regroup. One stage at a time; a view's news is reported
+ * once, in the view's order, however often the regroup started again. Threading: the loop.
  */
 final class StageWork {
   private final Incarnation self;

@@ -18,7 +18,7 @@ import java.util.stream.Collectors;
  *     before any more
  * @param nextIncarnation number of the next node to join
  * @param members by node number; while a regroup is under way those of the view to come
- * @param news who came and went since the last regroup that was finished, in order
+ * @param news the nodes that joined or went since the last finished regroup, in order
  * @param arbitrate whether this regroup asks the arbiters
  * @param winner of the arbitration; empty until it is decided
  * @param owner of the quorum
@@ -101,7 +101,7 @@ record View(
         .collect(Collectors.toUnmodifiableSet());
   }
 
-  /** Who won the arbitration of this regroup, if it had one. */
+  /** The node that won the arbitration of this regroup, if it had one. */
   Optional<Incarnation> arbitrationWinner() {
     return arbitrate ? winner : Optional.empty();
   }

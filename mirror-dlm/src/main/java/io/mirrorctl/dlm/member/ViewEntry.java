@@ -79,7 +79,7 @@ final class ViewEntry {
     return view;
   }
 
-  /** Whether nothing that was told so far has changed it since. */
+  /** Whether no change reported so far has made it stale. */
   boolean isFresh() {
     return !stale;
   }
@@ -207,7 +207,7 @@ final class ViewEntry {
     switch (result) {
       case null -> stale = true;
       case CommitResult.Committed _ -> {
-        // all changes told so far are ours or older
+        // all changes reported so far are ours or older
         stale = false;
         requests.remove(request);
         if (!attempt.next().equals(view)) {

@@ -36,7 +36,7 @@ public sealed interface Answer {
 
   /** Processed, and the change has to go by this: an answer to {@link ClusterMessage.Hold}. */
   record Lost(MemberReport losses) implements Answer {
-    /** Of a node on its way out, which does not know, or cannot tell, what its writes missed. */
+    /** Of a node on its way out, which does not know, or cannot report, what its writes missed. */
     public static final Lost UNTOLD = new Lost(new MemberReport(Bits256.NONE, true));
 
     public Lost {

@@ -28,7 +28,7 @@ import org.slf4j.LoggerFactory;
  *       the slot, and no later one of its node;
  *   <li>a node that cannot follow the others, or whose part in the lockspace is over, halts as a
  *       member ({@link Membership#halt}), so that its I/O ends and its locks are purged;
- *   <li>the lockspace is told when members are gone and when this incarnation is over.
+ *   <li>the lockspace is notified when members are gone and when this incarnation is over.
  * </ul>
  *
  * <p>One binding is for one lockspace. Nothing blocks; everything happens on the loop, which is
@@ -51,7 +51,7 @@ public final class ChannelBinding {
    * A binding of a lockspace that is not joined yet.
    *
    * @param node with the standing, the session and the loop of the membership
-   * @param above hears who comes and goes, after the channel
+   * @param above is notified when members join or go, after the channel
    * @param receiver applies the messages
    */
   public ChannelBinding(

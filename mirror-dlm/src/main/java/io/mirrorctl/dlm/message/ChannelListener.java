@@ -6,7 +6,7 @@ package io.mirrorctl.dlm.message;
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * A member does not answer, or cannot follow a fact, and has to be ejected; told again while it
+   * A member does not answer, or cannot follow a fact, and has to be ejected; called again while it
    * does not answer. The sender waits until the member is out of the lockspace.
    */
   void eject(int slot, String reason);

@@ -48,7 +48,7 @@ final class ChannelState {
     return answer;
   }
 
-  /** This node stands behind this message and gave this answer to it. */
+  /** This node has got as far as this message, and gave this answer to it. */
   void applied(int newSequence, Answer given) {
     sequence = newSequence;
     answer = given;

@@ -31,12 +31,12 @@ public sealed interface ClusterMessage {
 
   /**
    * A disk is about to become member {@code number}, or, as that, to receive writes again: accepted
-   * by who has it or finds it. Refused while old I/O to it is out.
+   * by nodes that have or find the disk. Refused while old I/O to it is out.
    *
    * @param device its UUID, as in its superblock
    */
   record NewDisk(UUID device, int number) implements Proposal {
-    /** What who does not find the disk refuses with: it may be asked again. */
+    /** The reason with which a node refuses if it does not find the disk: it may be asked again. */
     public static final String NOT_FOUND = "not found";
 
     public NewDisk {
@@ -90,8 +90,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * A member fails on the sender and is about to be failed for all. Refused, with the word {@code
-   * reached}, by who reaches it; who does not accepts, or who cannot tell in time.
+   * A member fails on the sender and is about to be failed for all. A node that reaches the member
+   * refuses with the word {@code reached}. A node that does not, or cannot find out in time,
+   * accepts.
    */
   record Probe(int number) implements Proposal {
     public Probe {
@@ -209,7 +210,7 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * A proposal was refused, or its sender is gone: who applied it undoes it.
+   * A proposal was refused, or its sender is gone: nodes that applied it undo it.
    *
    * @param sequence that of the proposal
    */
@@ -234,8 +235,8 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Something older may have been written over what the members tell of the array: each receiver
-   * writes its slot once more, and one of them the superblocks too.
+   * Something older may have been written over what the members record about the array: each
+   * receiver writes its slot once more, and one of them the superblocks too.
    *
    * @param slot whose node writes the superblocks, 0 to 65535
    */

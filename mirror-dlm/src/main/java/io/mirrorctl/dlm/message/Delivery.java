@@ -13,8 +13,8 @@ public sealed interface Delivery {
   record Delivered(MemberReport losses) implements Delivery {}
 
   /**
-   * A proposal that a member could not follow; by now all have undone it, but the sender, who does
-   * so itself.
+   * A proposal that a member could not follow; by now all have undone it except the sender, which
+   * undoes it itself.
    *
    * @param slot the first that refused
    */

@@ -62,7 +62,7 @@ final class LockspaceLocks implements ChannelLocks {
   @Override
   public CompletableFuture<ValueBlock> read(String resource) {
     CompletableFuture<ValueBlock> value = new CompletableFuture<>();
-    // a read fails only when the lockspace is over, which its listener tells
+    // a read fails only when the lockspace is over, which is reported through its listener
     var _ = lock(resource).read().thenAccept(value::complete);
     return value;
   }

@@ -30,8 +30,8 @@ import java.util.List;
 /**
  * Messages as the 64 bytes of a value block; the tables stand in docs/reference/formats.md.
  *
- * <p>The first eight bytes mean the same in every version, so that a message can be answered by who
- * does not understand it.
+ * <p>The first eight bytes mean the same in every version, so that a node can answer a message that
+ * it does not understand.
  */
 public final class MessageCodec {
   /** Bytes of a message. */

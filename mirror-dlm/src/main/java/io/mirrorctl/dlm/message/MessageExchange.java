@@ -31,7 +31,7 @@ interface MessageExchange {
   /** The requests by which the sender lets go of what it had of the receivers. */
   List<Ask> close();
 
-  /** Reads the message that this node was told of. */
+  /** Reads the message that this node was notified of. */
   void read(Consumer<ValueBlock> told);
 
   /** The requests of a receiver that has processed the message. */

@@ -99,7 +99,7 @@ final class OpenTransaction implements Transaction, Turn {
     return ended;
   }
 
-  /** The locks of the message before are still being let go when its delivery is told. */
+  /** The previous message's locks are still being released when its delivery is reported. */
   private void whenIdle(Runnable task) {
     if (busy) {
       waiting.add(task);

@@ -46,7 +46,7 @@ final class OwnAcks implements MessageExchange {
     return asks;
   }
 
-  /** Who is no member now cannot have a place in the exchange before the token is let go. */
+  /** A node that is not a member now cannot join the exchange before the token is released. */
   @Override
   public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
     int own = state.locks().slot();
@@ -105,7 +105,8 @@ final class OwnAcks implements MessageExchange {
   }
 
   /**
-   * Who wanted {@code ack} may have died: as it rested, this node would not be told of the next.
+   * The node that wanted {@code ack} may have died: if the lock stayed as it is, this node would
+   * not be notified of the next request.
    */
   @Override
   public List<Ask> passOver() {

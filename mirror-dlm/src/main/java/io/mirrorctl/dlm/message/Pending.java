@@ -18,8 +18,8 @@ public final class Pending<T> {
   }
 
   /**
-   * Takes it back if that is still possible, which the outcome tells: a message that anybody may
-   * have seen is seen through.
+   * Takes it back if that is still possible, which the outcome shows: a message that anybody may
+   * have seen is completed.
    */
   public void cancel() {
     cancel.run();

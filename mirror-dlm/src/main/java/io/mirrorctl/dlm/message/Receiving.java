@@ -96,7 +96,7 @@ final class Receiving {
               .formatted(
                   Integer.toUnsignedLong(sequence), Integer.toUnsignedLong(state.sequence())));
     } else {
-      // asked late, or again by who sees it through for a sender that died
+      // asked late, or again by the node that completes it for a sender that died
       answer(state.answer());
     }
     return false;

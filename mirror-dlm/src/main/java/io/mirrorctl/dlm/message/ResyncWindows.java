@@ -51,7 +51,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
 
   /**
    * These windows. Of the parts of the last one the mask is made, which covers them and, where it
-   * is coarser, more; what the parts of the first one are was told when it was the last.
+   * is coarser, more. The parts of the first window were announced when it was the last.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();

@@ -47,7 +47,7 @@ final class Rounds {
   }
 
   /**
-   * Broadcasts; to be closed when the answers are told.
+   * Broadcasts; to be closed when the answers are reported.
    *
    * @param exclusive whether {@code message} is held EX already
    */
@@ -120,8 +120,8 @@ final class Rounds {
   }
 
   /**
-   * Sees a message through whose sender died: who has applied it answers as it did before. A
-   * proposal is then undone, as nobody would go on with it.
+   * Completes a message whose sender died: nodes that have applied it answer as before. A proposal
+   * is then undone, as nobody would go on with it.
    *
    * @param joined whether this node joined after it was written, and has nothing to apply
    */

@@ -214,7 +214,7 @@ final class Sending {
                   sequenceOf(grants.get(1).value().content()) == envelope.sequence() - 1,
                   "message %d went over another",
                   envelope.sequence());
-              // it was published before any death that was told since, or would have been cancelled
+              // it was published before any death reported since, or would have been cancelled
               state.verified(true);
               rounds.published(envelope, ran, this::answered);
             }
@@ -352,7 +352,7 @@ final class Sending {
     }
   }
 
-  /** A proposal is final only when the token is let go, and told then. */
+  /** A proposal is final only when the token is released, and is reported then. */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;
     if (isProposal) {
@@ -406,7 +406,7 @@ final class Sending {
     drop("cancelled");
   }
 
-  /** The turn is over; what was told before stays told. */
+  /** The turn is over; an outcome that was already reported stands. */
   private void drop(String reason) {
     Turn over = current.orElseThrow();
     current = Optional.empty();

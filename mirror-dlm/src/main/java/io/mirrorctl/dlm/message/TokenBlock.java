@@ -24,7 +24,7 @@ record TokenBlock(int sequence, boolean interrupted) {
   }
 
   /**
-   * Reads the block; one that is not valid tells that its last holder died with the token.
+   * Reads the block; an invalid one means that its last holder died with the token.
    *
    * @throws IllegalArgumentException if another version wrote it
    */

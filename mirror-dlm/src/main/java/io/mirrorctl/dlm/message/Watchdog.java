@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.Set;
 
-/** Reports who keeps a sender waiting for longer than the limit, again and again. */
+/** Repeatedly reports members that keep a sender waiting for longer than the limit. */
 final class Watchdog {
   private final ChannelState state;
   private final Loop loop;

@@ -1,5 +1,5 @@
 /**
- * What nodes tell each other: broadcasts that every member of a lockspace applies in one order.
+ * Messages between nodes: broadcasts that every member of a lockspace applies in one order.
  *
  * <p>API: {@link LockspaceChannel}, {@link BroadcastChannel}, {@link ChannelSettings}, {@link
  * MessageListener} and {@link ClusterMessage}. The rest may change in any release.

@@ -27,12 +27,12 @@ import java.util.concurrent.CompletableFuture;
  * name.
  *
  * <p>A change stands only if the record has the version that its writer expects and the writer is
- * still in the cluster, by one commit. Versions begin anew with a record that was removed: who
- * removes one has a lock that keeps other writers out.
+ * still in the cluster, by one commit. Versions begin anew with a record that was removed: a node
+ * that removes one holds a lock that keeps other writers out.
  *
- * <p>Threading: callable from anywhere; futures complete, and changes are told, on the node's loop.
- * While the servers are away all waits for them. When the session is lost, everything fails with a
- * {@link StoreException}.
+ * <p>Threading: callable from anywhere; futures complete, and changes are reported, on the node's
+ * loop. While the servers are away all waits for them. When the session is lost, everything fails
+ * with a {@link StoreException}.
  */
 public final class SharedRecords {
   /** The longest text, in UTF-8. */
@@ -212,7 +212,10 @@ public final class SharedRecords {
       }
     }
 
-    /** The first record of its kind. Who else makes its home at the same time is as good. */
+    /**
+     * The first record of its kind. If another node creates its home at the same time, that is just
+     * as good.
+     */
     private void makeHome() {
       commit(
           List.of(node.standing().check(), new Op.Create(home, Bytes.EMPTY, Op.Life.PERSISTENT)),

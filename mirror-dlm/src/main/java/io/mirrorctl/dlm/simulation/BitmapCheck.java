@@ -58,7 +58,7 @@ final class BitmapCheck {
   private final BitSet differing = new BitSet();
 
   /**
-   * @param onChange told when a superblock takes another set of members
+   * @param onChange called when a superblock takes another set of members
    */
   BitmapCheck(
       List<SharedDisk> disks, long chunkBytes, int slots, SectorOracle oracle, Change onChange) {
@@ -126,8 +126,8 @@ final class BitmapCheck {
     if (before.filter(own -> isAnyoneOut(own, after)).isPresent()) {
       oracle.memberLost();
     }
-    boolean isAnnounced = after.devRoles().isEmpty(); // told that it is about to be added
-    boolean isOut = removed.contains(disk); // what it was told before may come at any time
+    boolean isAnnounced = after.devRoles().isEmpty(); // marked as about to be added
+    boolean isOut = removed.contains(disk); // what was sent to it before may arrive at any time
     if (!isAnnounced
         && !isOut
         && !isCatchingUp(disk, after)
@@ -165,8 +165,8 @@ final class BitmapCheck {
   }
 
   /**
-   * Members of the same events go by the same roles (I5). If a change did not come to its end, and
-   * who was to leave has stayed, some of them may still call that one leaving.
+   * Members of the same events go by the same roles (I5). If a change was not completed and a
+   * member that was to leave has stayed, some of them may still mark that member as leaving.
    */
   private void checkRoles() {
     Map<Long, SharedDisk> byEvents = new HashMap<>();

@@ -20,7 +20,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * Somebody who uses the array through all nodes, and keeps to the rules of a disk that several
+ * A client that uses the array through all nodes, and keeps to the rules of a disk that several
  * hosts have: of each stripe of sectors one is its own to write, and what a node has left
  * unanswered it writes again through another, when nothing of the first is under way any more.
  */

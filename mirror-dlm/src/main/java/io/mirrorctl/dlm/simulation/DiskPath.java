@@ -33,7 +33,7 @@ final class DiskPath implements VolatileDevice {
   /** An operator brings it, and the node has only looked whether it is free. */
   private boolean isLookedAt;
 
-  /** Who has it open. */
+  /** The node that has it open. */
   interface Life {
     SimulatedNode process();
 
@@ -66,7 +66,7 @@ final class DiskPath implements VolatileDevice {
     /** Runs it when it comes to the disk. */
     void sends(SharedDisk disk, Runnable request);
 
-    /** Whether disks are behind servers. */
+    /** Whether disks are accessed through servers. */
     boolean isRemote();
 
     /** Whether it has a connection to the disk's server. */
@@ -81,7 +81,7 @@ final class DiskPath implements VolatileDevice {
     /** Whether one that is begun so ends undone at once, as something would have to wait for it. */
     boolean wouldWait();
 
-    /** Tells of the end of such a request, on the one thread that does. */
+    /** Reports the completion of such a request, on the one thread that reports completions. */
     void tell(Runnable end);
 
     /** The true time, in nanoseconds. */
@@ -119,7 +119,7 @@ final class DiskPath implements VolatileDevice {
    * A new connection leads to this disk, while all that was sent waits.
    *
    * @return whether the node takes it for the one that it means
-   * @throws IOException if that cannot be told
+   * @throws IOException if that cannot be determined
    */
   boolean admits(SharedDisk found) throws IOException {
     var visit = new DiskPath(found, life, true);
@@ -193,7 +193,7 @@ final class DiskPath implements VolatileDevice {
    * Sends a request to the disk.
    *
    * @param since when the node began to wait for the answer
-   * @param answer told in the node's process, by nobody's thread
+   * @param answer called in the node's process, by nobody's thread
    */
   private void submit(
       long since,

@@ -42,7 +42,7 @@ final class Faults {
     return count;
   }
 
-  /** Who is dead from now on stays so until {@link #heal}. */
+  /** From now on, dead nodes stay dead until {@link #heal}. */
   void deadStay() {
     deadStay = true;
   }

@@ -17,7 +17,7 @@ final class Leases {
   private final Map<Long, Long> renewals = new HashMap<>();
 
   /**
-   * @param renewed told the session of each renewal, whose node does not know of it yet
+   * @param renewed called with the session of each renewal, whose node does not know of it yet
    */
   Leases(Simulation simulation, MemoryServers servers, LongConsumer renewed) {
     this.simulation = simulation;

@@ -76,12 +76,12 @@ public final class MemoryServers {
         : simulation.between(timeout * 2 / 3, timeout * 11 / 10);
   }
 
-  /** What the servers are found to be like by who wants a session. */
+  /** Sets how the servers appear to a client that asks for a session. */
   public void refuse(Optional<Kind> kind) {
     refusing = kind;
   }
 
-  /** As {@link #connect}, for who may be refused. */
+  /** As {@link #connect}, for callers that may be refused. */
   public CompletionStage<Store> begin(SimulatedNode node, Duration sessionTimeout) {
     return begin(node, node.loop(), sessionTimeout);
   }
@@ -89,7 +89,7 @@ public final class MemoryServers {
   /**
    * The same.
    *
-   * @param loop of the node, on which the session tells what it has to tell
+   * @param loop of the node, on which the session delivers its results and events
    */
   public CompletionStage<Store> begin(SimulatedNode node, Loop loop, Duration sessionTimeout) {
     Optional<Kind> refusal =
@@ -161,7 +161,7 @@ public final class MemoryServers {
     return tree.children(StorePath.any(path), tree.head());
   }
 
-  /** Told of every commit at the moment it is done; also of ephemeral entries that go. */
+  /** Reports every commit at the moment it is done, and also ephemeral entries that are removed. */
   public void onCommit(Consumer<Done> observer) {
     observers.add(observer);
   }

@@ -244,7 +244,7 @@ final class MemorySession {
     }
   }
 
-  /** A new connection of the session; what was not told before is not told any more. */
+  /** A new connection of the session; anything not yet reported is dropped. */
   void reconnect(Runnable answer) {
     connection++;
     connected = true;

@@ -19,7 +19,7 @@ final class Moments {
     FILLING,
     /** It writes superblocks. */
     CHANGE,
-    /** It writes the bitmap slot of another node, as who takes it over does. */
+    /** It writes the bitmap slot of another node, as in a takeover of that slot. */
     TAKEOVER,
     /** Its lease is renewed, and it has not heard of that yet. */
     RENEWAL;
@@ -68,7 +68,7 @@ final class Moments {
   /**
    * This happens to a node soon after it has done something so many times.
    *
-   * @param host that node; whoever it is if empty
+   * @param host that node; any node if empty
    */
   void await(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
     if (!over) {

@@ -311,7 +311,7 @@ public record Profile(
               BY_THREADS.stream().map(profile -> profile.named(profile.name + STARTS).starting()))
           .collect(toImmutableList());
 
-  /** Who orders requests of different nodes. */
+  /** Which party orders requests of different nodes. */
   Coherence coherence() {
     return load.where() == Where.DISPUTED || load.where() == Where.ATOMIC
         ? Coherence.RANGE_LOCKS

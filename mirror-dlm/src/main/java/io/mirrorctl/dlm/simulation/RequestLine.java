@@ -17,7 +17,7 @@ import java.util.function.Consumer;
 /**
  * Where a node takes clients' requests that it begins together, as the reader of a connection does:
  * it adds what lies ready to a batch, and submits all of it at once, at times a while later. One
- * other thread tells of the ends.
+ * other thread reports the completions.
  */
 final class RequestLine {
   private static final long SHORT = 50_000;
@@ -33,7 +33,7 @@ final class RequestLine {
   private final Batch batch = Batch.withoutFiles();
   private boolean filled;
 
-  /** Whether what is being told of ended without a lease. */
+  /** Whether the request that is being reported ended without a lease. */
   private boolean unleased;
 
   /**
@@ -112,7 +112,7 @@ final class RequestLine {
     }
   }
 
-  /** Tells of the end of something that a disk was given to begin. */
+  /** Reports the completion of a request that was started on a disk. */
   void tell(Runnable end) {
     ends.execute(() -> {
       unleased = !isLeased.getAsBoolean();

@@ -10,7 +10,7 @@ import java.util.Set;
  * What clients have seen of a sector that all of them write at the same time, and whether their
  * requests could have taken effect one after the other, each between its begin and its answer.
  *
- * <p>As no two writes are the same, that is told by when each was seen first and last: P. B.
+ * <p>As no two writes are the same, this follows from when each was first and last seen: P. B.
  * Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on Computing 26 (1997), section 4.
  *
  * <p>A power cut may undo writes, but none that was durable, and none that such a one has replaced

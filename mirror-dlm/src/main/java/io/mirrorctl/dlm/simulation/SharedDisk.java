@@ -16,8 +16,8 @@ import java.util.function.Consumer;
 
 /**
  * A disk that several nodes reach. What has been submitted takes effect by the disk's own time,
- * whatever becomes of who asked for it, but nothing of a node that is out of the cluster does any
- * more: the storage fences it, as a disk server does.
+ * whatever becomes of the node that submitted it. But nothing takes effect any more from a node
+ * that is out of the cluster: the storage fences it, as a disk server does.
  */
 final class SharedDisk {
   private static final long LEAST = 50_000;
@@ -82,7 +82,9 @@ final class SharedDisk {
     this.storage = new SimDisk(name, bytes);
   }
 
-  /** Told after every request that writes which sectors may have changed. */
+  /**
+   * After every request that writes, the listener is called with the sectors that may have changed.
+   */
   void onChange(Consumer<SectorRange> next) {
     listener = next;
   }
@@ -200,7 +202,7 @@ final class SharedDisk {
     return isLate(request.since);
   }
 
-  /** Whether who waits for an answer since then may have given the disk up instead. */
+  /** Whether a node that has waited for an answer since then may have given up the disk instead. */
   boolean isLate(long since) {
     return simulation.nanos() - since >= patience;
   }

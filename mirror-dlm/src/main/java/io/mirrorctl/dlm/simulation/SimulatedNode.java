@@ -136,7 +136,7 @@ public final class SimulatedNode {
     }
   }
 
-  /** Cuts the node off from the servers, without its being told. */
+  /** Cuts the node off from the servers, without notifying it. */
   public void cut() {
     if (connected) {
       connected = false;
@@ -181,7 +181,7 @@ public final class SimulatedNode {
     return life == Life.RUNNING && !stalled;
   }
 
-  /** Told when the process or its connection changes. */
+  /** The listener is called when the process or its connection changes. */
   void onFate(Runnable listener) {
     onFate.add(listener);
   }

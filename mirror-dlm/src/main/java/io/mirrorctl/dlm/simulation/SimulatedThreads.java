@@ -53,7 +53,7 @@ final class SimulatedThreads implements Executor {
       thread = VirtualThreads.unstarted(this, task);
     }
 
-    /** The thread can go on; called by whoever made it so. */
+    /** The thread can go on; called by the code that unblocked it. */
     @Override
     public void execute(Runnable continuation) {
       if (VirtualThreads.isAtMonitor(thread)) {

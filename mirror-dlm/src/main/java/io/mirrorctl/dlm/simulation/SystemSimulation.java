@@ -42,7 +42,7 @@ public final class SystemSimulation {
     return run(profile, simulation, RunTrace.unread(simulation));
   }
 
-  /** Runs a life and tells everything that happens, a line each. */
+  /** Runs a life and reports everything that happens, a line each. */
   public static Life run(Profile profile, long seed, Consumer<String> reader) {
     var simulation = new Simulation(seed);
     return run(profile, simulation, RunTrace.readBy(simulation, reader));

@@ -45,7 +45,7 @@ final class VirtualThreads {
 
   private VirtualThreads() {}
 
-  /** A thread that is continued by whoever this executor gives its continuations to. */
+  /** A thread that runs wherever this executor sends its continuations. */
   static Thread unstarted(Executor scheduler, Runnable task) {
     try {
       return ((Thread.Builder.OfVirtual) BUILDER.invokeExact(scheduler)).unstarted(task);

@@ -25,7 +25,9 @@ final class Ways {
     stuck.putIfAbsent(disk.name(), new ArrayList<>());
   }
 
-  /** Whoever asks for the disk hears that there is no connection, if nothing comes through. */
+  /**
+   * If nothing comes through, callers that ask about the disk learn that there is no connection.
+   */
   void notice(SharedDisk disk) {
     if (isClogged(disk)) {
       unconnected.add(disk.name());

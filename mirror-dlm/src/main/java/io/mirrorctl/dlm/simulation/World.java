@@ -38,7 +38,7 @@ final class World {
   private static final long DISK_BYTES = (2 << 20) + (64 << 10);
   static final int ARRAY_SECTORS = (int) ((DISK_BYTES - (1 << 20)) / 512);
 
-  /** Of an array that is to grow; some of what clients write lies behind its end. */
+  /** Of an array that is to grow; some of what clients write lies past its end. */
   private static final int SMALL_SECTORS = 2048;
 
   /** The last ones; no client writes them as its own. */
@@ -64,7 +64,7 @@ final class World {
   private static final long RECENTLY = 300_000_000;
   private static final Duration PATIENCE = Duration.ofMinutes(10);
 
-  /** Where a bitmap's header tells how many seconds lie between two looks for bits to clear. */
+  /** Where a bitmap's header records the seconds between two sweeps for bits to clear. */
   private static final int DAEMON_SLEEP = 56;
 
   private final Profile profile;
@@ -243,8 +243,8 @@ final class World {
   }
 
   /**
-   * A flush failed for one node, and those of others did not. It could not tell them before the
-   * power went, so it is as if the disk had said that it had flushed and had not.
+   * A flush failed for one node, and those of others did not. The node could not notify them before
+   * the power failed, so it is as if the disk had said that it had flushed and had not.
    */
   private void lostAllTheSame(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {

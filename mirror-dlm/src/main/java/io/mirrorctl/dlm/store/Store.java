@@ -13,15 +13,15 @@ import java.util.function.Consumer;
  *
  * <p>Commits of all sessions have one order. A session sees them in that order, though perhaps
  * late: a read may miss commits of other sessions, never one's own, and nothing that an earlier
- * answer or change of this session told.
+ * answer or change of this session showed.
  *
  * <p>An instance is one session. When the session is lost, everything under way and all that is
  * asked later fails with {@link SessionLostException}; another instance begins anew.
  *
- * <p>Threading: callable from anywhere. Futures complete, and changes and session events are told,
- * on the loop the store was made with, in the order in which they came from the servers: a change
- * is told before the answer of any read that saw it, and before the answer of any commit behind it
- * (that of one's own commit before the commit's own answer).
+ * <p>Threading: callable from anywhere. Futures complete, and changes and session events are
+ * reported, on the loop the store was made with, in the order in which they came from the servers.
+ * A change is reported before the answer of any read that saw it, and before the answer of any
+ * later commit. The change of one's own commit is reported before that commit's answer.
  */
 public interface Store extends AutoCloseable {
   /**
@@ -67,16 +67,16 @@ public interface Store extends AutoCloseable {
   CompletableFuture<CommitResult> commit(List<Op> ops);
 
   /**
-   * Tells of every commit from now on that creates, changes or deletes the entry at the path, or,
-   * with {@link WatchDepth#SUBTREE}, also an entry below it; perhaps also of earlier ones that this
-   * session had not seen. Changes made while the connection was lost are not told: after {@link
+   * Reports every commit from now on that creates, changes or deletes the entry at the path, or,
+   * with {@link WatchDepth#SUBTREE}, also an entry below it; perhaps also earlier ones that this
+   * session had not seen. Changes made while the connection was lost are not reported: after {@link
    * SessionEvent#RECONNECTED} the watch is in place again and its owner reads what it cares for.
    *
    * @return complete once no later commit can be missed
    */
   CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange);
 
-  /** Tells of every session event from now on. */
+  /** Reports every session event from now on. */
   void onSession(Consumer<SessionEvent> listener);
 
   /** What this session has cost so far; callable from anywhere. */
@@ -84,7 +84,7 @@ public interface Store extends AutoCloseable {
 
   /**
    * Ends the session, and with it its ephemeral entries; returns at once. If the servers are away,
-   * they end it when its time is over. No session event is told any more.
+   * they end it when its time is over. No session event is reported any more.
    */
   @Override
   void close();

@@ -5,7 +5,7 @@ package io.mirrorctl.dlm.store;
  *
  * @param commits asked for, whatever became of them
  * @param reads of entries and of children, without repetitions after a lost connection
- * @param changes told by its watches
+ * @param changes reported by its watches
  */
 public record StoreCounts(long commits, long reads, long changes) {
   public static final StoreCounts NONE = new StoreCounts(0, 0, 0);

@@ -22,11 +22,11 @@ import org.slf4j.LoggerFactory;
  * disk: the log is flushed before each answer. It is no ensemble; when this process ends, the store
  * is away until it is started again.
  *
- * <p>There is no user and no TLS: everybody who reaches the port may do everything, so it listens
- * on the loopback address unless told otherwise.
+ * <p>There is no user and no TLS: any client that reaches the port may do everything, so it listens
+ * on the loopback address unless configured otherwise.
  *
  * <p>For the whole process it turns ZooKeeper's admin server off, and keeps ZooKeeper from ending
- * the process when a disk fails: {@link #ended} tells.
+ * the process when a disk fails: {@link #ended} reports the failure.
  *
  * <p>Threading: start and close block; safe from any thread.
  */

@@ -30,7 +30,7 @@ record EnsembleConfiguration(long version, Set<String> members) {
   /**
    * Leaves out servers whose address says nothing to clients.
    *
-   * @param port of all servers for this client, if it is not the one that they tell; else empty
+   * @param port of all servers for this client, if it is not the one that they announce; else empty
    * @param local whether servers on the loopback address can be meant
    */
   static EnsembleConfiguration parse(String text, Optional<String> port, boolean local) {

@@ -23,8 +23,8 @@ import org.slf4j.LoggerFactory;
 /**
  * The servers of an ensemble while they are replaced one by one, by dynamic reconfiguration. What
  * is configured here counts; a server that joins the ensemble is added if it answers at the address
- * that its configuration tells, and one that leaves is left out. So addresses that lead nowhere
- * from this host change nothing.
+ * given in its configuration, and one that leaves is left out. So addresses that lead nowhere from
+ * this host change nothing.
  *
  * <p>Threading: safe from any thread.
  */
@@ -81,7 +81,7 @@ final class EnsembleServers {
             String text = new String(data, StandardCharsets.UTF_8);
             Thread.ofPlatform().name("zookeeper-servers").daemon(true).start(() -> learn(text));
           } else if (code == Code.CONNECTIONLOSS.intValue() && session.getState().isAlive()) {
-            follow(); // it waits for the next connection; else no change would be told any more
+            follow(); // it waits for the next connection; else no change would be reported any more
           }
         },
         null);
@@ -107,7 +107,7 @@ final class EnsembleServers {
     }
   }
 
-  /** The configuration tells the port for TLS to nobody: it is taken to be the same everywhere. */
+  /** The configuration does not include the TLS port: it is assumed to be the same everywhere. */
   private Optional<String> securePort() {
     return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));
   }

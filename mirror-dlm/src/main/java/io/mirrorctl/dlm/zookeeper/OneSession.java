@@ -43,7 +43,7 @@ final class OneSession extends ZooKeeper {
     super(connectString, sessionTimeout, watcher, canBeReadOnly, config);
   }
 
-  /** As {@code multi}, which does not tell the zxid of a transaction of checks and deletions. */
+  /** As {@code multi}, which does not return the zxid of a transaction of checks and deletions. */
   void commit(List<Op> parts, Answer answer) {
     var header = new RequestHeader();
     header.setType(ZooDefs.OpCode.multi);

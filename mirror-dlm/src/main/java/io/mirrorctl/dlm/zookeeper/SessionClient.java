@@ -22,8 +22,8 @@ import org.apache.zookeeper.client.ZKClientConfig;
 /**
  * Curator's client, bound to one session: it gets the only handle there will ever be, so that
  * nothing can be sent on a session that came later (CURATOR-604). Curator looks after connections,
- * the user, and a session of which nothing was heard for too long; that it ended is told to us
- * alone.
+ * the user, and a session of which nothing was heard for too long; the end of the session is
+ * reported only to us.
  */
 final class SessionClient {
   private static final int RETRY_PAUSE_MILLIS = 200;
@@ -155,7 +155,9 @@ final class SessionClient {
     return session;
   }
 
-  /** From now on the listener is told of what happens to the session, also of its end before. */
+  /**
+   * From now on the listener is notified of session events, also if the session has already ended.
+   */
   void tellTo(Consumer<WatchedEvent> events) {
     boolean late;
     synchronized (this) {

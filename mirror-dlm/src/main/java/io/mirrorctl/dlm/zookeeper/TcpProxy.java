@@ -48,7 +48,7 @@ public final class TcpProxy implements AutoCloseable {
 
   /**
    * A proxy at a free port before the same port of another address of this host: for clients that
-   * are told a name and a port, and look the name up.
+   * are given a name and a port, and look the name up.
    */
   public static TcpProxy beforeSamePortOf(String host) {
     return new TcpProxy(host, 0);

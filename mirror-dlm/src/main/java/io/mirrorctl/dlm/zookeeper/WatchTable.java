@@ -52,7 +52,7 @@ final class WatchTable {
     this.loop = loop;
   }
 
-  /** From now on the listener is told, as soon as the watch has been {@link #place placed}. */
+  /** From now on the listener is notified, as soon as the watch has been {@link #place placed}. */
   void add(String path, WatchDepth depth, Consumer<Change> listener) {
     shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
   }

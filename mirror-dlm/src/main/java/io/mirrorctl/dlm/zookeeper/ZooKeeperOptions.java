@@ -14,8 +14,8 @@ import java.util.regex.Pattern;
  * @param root path of the znode below which everything is kept; made when it is missing
  * @param sessionTimeout what is asked for; the servers grant between 2 and 20 of their ticks
  * @param connectTimeout how long to try before giving up
- * @param user file with one line, {@code name:password}: the ZooKeeper user (scheme digest) who
- *     owns all znodes; without it they are open to everybody who reaches the servers. The servers
+ * @param user file with one line, {@code name:password}: the ZooKeeper user (scheme digest) that
+ *     owns all znodes; without it they are open to any client that reaches the servers. The servers
  *     admit only users if they have {@code enforce.auth.enabled=true} and {@code
  *     enforce.auth.schemes=digest}
  * @param tls for servers that are reached by their secure port

@@ -40,10 +40,10 @@ import org.apache.zookeeper.data.Stat;
  * A session with ZooKeeper.
  *
  * <p>Reads are asked again over lost connections, commits never. After a lost connection a commit
- * that changes nothing goes ahead of all else, and {@link SessionEvent#RECONNECTED} is told on its
- * answer: what was committed before anywhere is then seen by all reads, which ZooKeeper's {@code
- * sync} does not promise while leaders change; and what this session had sent before has been done
- * or never will be.
+ * that changes nothing goes ahead of all else, and {@link SessionEvent#RECONNECTED} is reported on
+ * its answer: what was committed before anywhere is then seen by all reads, which ZooKeeper's
+ * {@code sync} does not promise while leaders change; and what this session had sent before has
+ * been done or never will be.
  *
  * <p>The promises of {@link Store} rest on these properties of ZooKeeper:
  *
@@ -95,7 +95,7 @@ public final class ZooKeeperStore implements Store {
   /**
    * Opens a session; nothing blocks.
    *
-   * @param loop where everything is told
+   * @param loop on which all results and events are delivered
    * @return the store, or a {@link StoreException} whose kind and message say what is wrong:
    *     servers that cannot be reached, have no quorum, refuse the user or the certificate, or a
    *     root that is not ours
@@ -466,7 +466,7 @@ public final class ZooKeeperStore implements Store {
     connection.close();
   }
 
-  /** Complete once the servers have been told of {@link #close}, or could not be. */
+  /** Complete once the servers have been notified of {@link #close}, or could not be. */
   public CompletableFuture<Void> closed() {
     return connection.closed();
   }

@@ -29,7 +29,7 @@ record Frame(Kind kind, boolean last, int length, long id) {
   /** What payloads look like. */
   private enum Form {
     MESSAGE,
-    /** The same, and at least one byte of data behind it. */
+    /** The same, and at least one byte of data after it. */
     LOADED,
     TEXT,
     /** The {@link Place} it belongs to, and at least one byte of data. */

@@ -33,7 +33,7 @@ import org.jspecify.annotations.Nullable;
  * Keeps this head connected to the other one, as long as both have the same terms. The head with
  * the lower node number connects to the other.
  *
- * <p>That the link is up or down says nothing about who may execute commands.
+ * <p>Whether the link is up or down says nothing about which head may execute commands.
  *
  * <p>Threading: safe from any thread. Takes threads of {@link Env#io}: three, and one more while
  * the heads are connected.
@@ -44,7 +44,7 @@ public final class Interlink implements Closeable {
   private static final Duration HANDSHAKE = Duration.ofSeconds(5);
   private static final int CONNECT_MILLIS = 2_000;
 
-  /** Whoever they are; each has to come to an agreement within the time for that. */
+  /** Counts peers of any identity; each has to complete the handshake in time. */
   private static final int MOST_VISITORS = 16;
 
   private static final int INPUT_BYTES = 2 * Frame.LONGEST;
@@ -69,7 +69,7 @@ public final class Interlink implements Closeable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
 
-  /** Whom the listener hears of. */
+  /** The session that the listener is notified of. */
   @GuardedBy("lock")
   private @Nullable LinkSession current;
 
@@ -302,7 +302,7 @@ public final class Interlink implements Closeable {
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
-    } catch (SSLException e) { // TLS lets who has connected go on before it is accepted
+    } catch (SSLException e) { // TLS lets the connecting side continue before it is accepted
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
@@ -315,7 +315,7 @@ public final class Interlink implements Closeable {
 
   // ---- being connected
 
-  /** Runs a session, behind the one before it. */
+  /** Runs a session, after the previous one. */
   private void run(LinkSession session) {
     if (!takeOver(session)) {
       session.end("a newer connection is there");
@@ -407,8 +407,8 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Says goodbye to the other head and ends. When it returns, the listener is told nothing more,
-   * and all its threads have ended; after five seconds it returns in any case.
+   * Says goodbye to the other head and ends. When it returns, the listener gets no more calls, and
+   * all the link's threads have ended; after five seconds it returns in any case.
    */
   @Override
   public void close() throws IOException {

@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 /** What becomes of something that was asked of a {@link LinkSession}. */
 public enum LinkAnswer {
-  /** It is on its way; its {@link LinkSession.Completion} is told the end. */
+  /** It is on its way; its {@link LinkSession.Completion} is called when it ends. */
   WAIT,
   /** Done. A message is in the queue: that it has arrived is known from an answer only. */
   SUCCESS,

@@ -8,7 +8,7 @@ public enum LinkChannel {
   COMMANDS(1),
   /** Data, from one head's memory into the other's. */
   DATA(2),
-  /** What the supervisors tell each other. */
+  /** Messages between the supervisors. */
   SUPERVISOR(3);
 
   private final int number;

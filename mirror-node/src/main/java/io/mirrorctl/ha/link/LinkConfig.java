@@ -11,7 +11,7 @@ import java.nio.file.Path;
  * @param certificate with the node's name among its names (subjectAltName=DNS:NAME), followed by
  *     those between it and its authority
  * @param key the private key of that certificate, PKCS#8 without a password
- * @param authorities certificates of who may sign those of heads
+ * @param authorities certificates of the authorities that may sign those of heads
  */
 public record LinkConfig(Endpoint.Tcp address, Path certificate, Path key, Path authorities) {
 

@@ -15,8 +15,8 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /**
- * How two heads find out whether they have all in common. Each says hello, who has connected first;
- * then each says whether it is ready, or in what they differ.
+ * How two heads find out whether they have all in common. Each says hello, starting with the head
+ * that connected; then each says whether it is ready, or in what they differ.
  *
  * <p>Threading: one thread.
  */

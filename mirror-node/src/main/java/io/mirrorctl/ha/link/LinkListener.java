@@ -4,8 +4,8 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 
 /**
- * Is told of everything that comes over the interlink, in order and by one thread at a time, which
- * must not be kept: while it is, the other head hears nothing.
+ * Receives everything that comes over the interlink, in order and on one thread at a time. That
+ * thread must not be blocked: while it is, the other head hears nothing.
  */
 public interface LinkListener {
 
@@ -17,15 +17,15 @@ public interface LinkListener {
    *
    * @param channel {@link LinkChannel#COMMANDS} or {@link LinkChannel#SUPERVISOR}
    * @param id that its sender gave it
-   * @param message 256 bytes in little-endian order, and behind them the data that came along, for
-   *     the time of this call
+   * @param message 256 bytes in little-endian order, followed by the data that came along; valid
+   *     during this call
    * @throws ProtocolViolation if the other head cannot have meant it, which ends the link
    */
   void received(LinkSession link, LinkChannel channel, long id, ByteBuffer message)
       throws ProtocolViolation;
 
   /**
-   * The heads are not connected any more: all that waited has ended, and nothing more is told of
+   * The heads are not connected any more: all that waited has ended, and no more calls follow for
    * this link. Says nothing about whether the other head lives.
    *
    * @param why for people

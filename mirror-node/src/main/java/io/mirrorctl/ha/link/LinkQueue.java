@@ -63,7 +63,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
   /**
    * @param patient runs what has to wait for the other head
-   * @param end told why nothing more can be sent
+   * @param end called with the reason why nothing more can be sent
    */
   LinkQueue(Transport transport, LentBuffers buffers, Executor patient, Consumer<String> end) {
     this.buffers = buffers;
@@ -108,10 +108,10 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   }
 
   /**
-   * The same with data behind it.
+   * The same with data after the message.
    *
-   * @param data stays as it is until the end is told, or the link is down
-   * @param whenGone told unless the message is not sent; must not wait
+   * @param data stays as it is until the end is reported, or the link is down
+   * @param whenGone called unless the message is not sent; must not wait
    */
   LinkAnswer send(
       Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
@@ -257,7 +257,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
   // ---- the end
 
-  /** Says goodbye behind all messages, and ends then. */
+  /** Says goodbye after all messages, and then ends. */
   void sayGoodbye() {
     if (!closed) {
       add(

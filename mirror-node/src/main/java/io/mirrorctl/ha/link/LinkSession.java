@@ -34,7 +34,7 @@ import org.jspecify.annotations.Nullable;
  * One connection between the heads, from the moment at which they have agreed until it ends. The
  * next one is another session, so nothing is ever taken for its predecessor's.
  *
- * <p>Threading: safe from any thread, and nothing here waits. One thread at a time reads, and tells
+ * <p>Threading: safe from any thread, and nothing here waits. One thread at a time reads, and calls
  * the listener and the completions.
  */
 public final class LinkSession implements ConnectionWatch.Watched {
@@ -46,7 +46,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /** How long each of them may be. */
   static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
 
-  /** Told once how a transfer has ended, if it began with {@link LinkAnswer#WAIT}. */
+  /** Called once with the outcome of a transfer, if it began with {@link LinkAnswer#WAIT}. */
   @FunctionalInterface
   public interface Completion {
     /**
@@ -72,7 +72,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private volatile boolean ended;
   private final CountDownLatch down = new CountDownLatch(1);
 
-  /** Who reads now, or has last. */
+  /** The thread that reads now, or read last. */
   private volatile @Nullable Thread reader;
 
   /** What the reader does next. */
@@ -84,7 +84,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /** Threads that another one has relieved, and that their work still holds. */
   private final AtomicInteger held = new AtomicInteger();
 
-  /** Who worked at the last look; used by that alone. */
+  /** The thread that was working at the last check; used only by that check. */
   private @Nullable Thread lastWorker;
 
   /** Of the last ping that has come. */
@@ -101,7 +101,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private boolean over;
 
   /**
-   * @param input of the transport, behind what the heads have agreed on
+   * @param input of the transport, positioned after what the heads have agreed on
    * @param agreed a moment before this head said that it is ready
    * @param takesLoaded whether the other head takes messages with data
    */
@@ -163,11 +163,11 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /**
-   * Sends a message on {@link LinkChannel#COMMANDS} with data behind it, which {@link #takesLoaded}
+   * Sends a message on {@link LinkChannel#COMMANDS} followed by data, which {@link #takesLoaded}
    * has allowed.
    *
-   * @param data what remains of it; the link's until the end is told, or the link is down
-   * @param whenGone told once if this returns SUCCESS; must not wait
+   * @param data what remains of it; the link's until the end is reported, or the link is down
+   * @param whenGone called once if this returns SUCCESS; must not wait
    * @return as {@link #send}
    */
   public LinkAnswer sendLoaded(
@@ -175,7 +175,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
   }
 
-  /** The data behind a message that has come; nothing remains if there are none. */
+  /** The data that follow a received message; nothing remains if there are none. */
   public static ByteBuffer dataBehind(ByteBuffer message) {
     return message.duplicate().position(Frame.MESSAGE_BYTES);
   }
@@ -201,7 +201,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /**
    * Sends what remains of a buffer into one that the other head has lent.
    *
-   * @param data the link's until the completion is told
+   * @param data the link's until the completion is called
    * @return WAIT, or why it is not sent
    */
   public LinkAnswer push(ByteBuffer data, Place to, Completion completion) {
@@ -238,7 +238,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /**
    * Fills what remains of a buffer from one that the other head has lent.
    *
-   * @param into the link's until the completion is told
+   * @param into the link's until the completion is called
    * @return WAIT, or why that is not asked
    */
   public LinkAnswer pull(Place from, ByteBuffer into, Completion completion) {
@@ -287,7 +287,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
       memory.end();
       return LinkAnswer.BUSY;
     }
-    return LinkAnswer.WAIT; // also if the link goes down now, which the completion is told
+    return LinkAnswer.WAIT; // also if the link goes down now: the completion reports that
   }
 
   private @Nullable Begun begun(long id) {
@@ -305,8 +305,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
   // ---- the age of what is said
 
   /**
-   * The last ping that has come from the other head. Sent to it later, it tells how old at most the
-   * message is, see {@link #nanosSince}.
+   * The last ping that has come from the other head. Sent back in a later message, it gives an
+   * upper bound on that message's age, see {@link #nanosSince}.
    */
   public long heard() {
     return heard;
@@ -344,7 +344,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
 
   // ---- its life
 
-  /** Ends it, unless it has ended for another reason; the listener is told soon. */
+  /** Ends it, unless it has ended for another reason; the listener is notified soon. */
   public void end(String why) {
     boolean _ = reason.compareAndSet(null, why);
     ended = true;
@@ -363,7 +363,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     return String.valueOf(reason.get());
   }
 
-  /** Has threads read and tell, from up to down; returns then. */
+  /** Has threads read and notify, from link up to link down; then returns. */
   void run() {
     try {
       listener.up(this);
@@ -409,7 +409,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     for (Runnable task = work.poll(); task != null; task = work.poll()) {
       try {
         task.run();
-      } catch (RuntimeException | Error e) { // only the thread that reads by now may tell the end
+      } catch (RuntimeException | Error e) { // only the current reader thread may report the end
         end(e.toString());
         LOG.log(Level.ERROR, "interlink " + peer, e);
       }
@@ -444,8 +444,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /**
-   * Does something that may wait, behind all that has come together. To be called by the thread
-   * that tells the listener; any other one does it at once.
+   * Does something that may wait, after all that arrived together. Meant for the thread that calls
+   * the listener; any other thread runs the task at once.
    *
    * @param task throws nothing
    */
@@ -483,7 +483,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
 
   // ---- what the other head says
 
-  /** Waits for a frame, and takes those behind it that are here: they are answered together. */
+  /** Waits for a frame, and takes later ones that are already here: they are answered together. */
   private void readSome() {
     try {
       do {
@@ -497,7 +497,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private boolean isNextHere() {
     ByteBuffer here = input.bytes();
     int rest = here.remaining() - Frame.HEADER_BYTES;
-    return rest >= 0 && rest >= here.getInt(here.position()); // also if that is none: to be told
+    return rest >= 0 && rest >= here.getInt(here.position()); // also if invalid: to be reported
   }
 
   private void readOne() throws IOException {

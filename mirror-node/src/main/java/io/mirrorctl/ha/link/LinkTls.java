@@ -54,7 +54,7 @@ record LinkTls(LinkConfig files) {
    * Shakes hands.
    *
    * @param dialled whether this head has connected to the other one
-   * @param node who is to be there
+   * @param node the node expected at the other end
    * @throws IOException saying what is wrong with it, or with its certificate
    */
   Transport shakeHands(Line line, boolean dialled, String node) throws IOException {

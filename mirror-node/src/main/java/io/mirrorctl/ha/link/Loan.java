@@ -9,7 +9,7 @@ public interface Loan {
     WRITE
   }
 
-  /** Where it is, to be told to the other head. */
+  /** Where it is, to be sent to the other head. */
   Place place();
 
   /** When this returns, the other head reaches the buffer no more. May be called again. */

@@ -61,8 +61,8 @@ public record ClusterConfig(
   /**
    * A node that meets the others in a ZooKeeper, with the defaults of {@code mirrorctl node}.
    *
-   * @param zookeeper its servers: {@code host:port}, several with commas; behind the last one a
-   *     path, if clusters are kept below that and not below {@code /mirrorctl}
+   * @param zookeeper its servers: {@code host:port}, several with commas; after the last one a
+   *     path, if clusters are kept below that path instead of {@code /mirrorctl}
    */
   public static ClusterConfig of(String cluster, String node, String zookeeper) {
     return new ClusterConfig(

@@ -12,7 +12,7 @@ import java.util.Optional;
  * @param trouble whether somebody should look
  */
 public record ClusterEvent(String name, Optional<String> node, String message, boolean trouble) {
-  /** What is said of a node that went because it was told to. */
+  /** The message for a node that left on request. */
   public static final String LEFT = "left";
 
   static ClusterEvent nodeUp(String node) {

@@ -117,7 +117,7 @@ public record ClusterLook(
                 Roster.use(diagnostics))));
   }
 
-  /** A lease is renewed four times in its length; who has missed two renewals is silent. */
+  /** A lease is renewed four times in its length; a node that has missed two is silent. */
   private static Peer peer(Diagnostics.Peer peer, long leaseMillis, IntFunction<String> names) {
     long silent = peer.sinceRenewal().toMillis();
     return new Peer(

@@ -47,7 +47,7 @@ public record ClusterMembers(
    * @param commits of all kinds
    * @param renewals of the node's lease, among the commits
    * @param reads of entries
-   * @param changes that ZooKeeper has told of
+   * @param changes that ZooKeeper has reported
    */
   public record ZooKeeperUse(long commits, long renewals, long reads, long changes) {
     static final ZooKeeperUse NONE = new ZooKeeperUse(0, 0, 0, 0);

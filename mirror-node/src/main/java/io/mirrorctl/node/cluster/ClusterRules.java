@@ -6,7 +6,7 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.function.IntFunction;
 
-/** Says in the log where the rules of the cluster count, and not what the node was told. */
+/** Logs where the rules of the cluster override the node's configuration. */
 final class ClusterRules {
   private static final System.Logger LOG = System.getLogger(ClusterRules.class.getName());
 

@@ -40,7 +40,7 @@ public final class ClusterSeat implements Closeable {
   private static final System.Logger LOG = System.getLogger(ClusterSeat.class.getName());
   private static final String STOPPING = "it is stopping, for its machine to go down";
 
-  /** Whoever asks what waits does not want to wait long. */
+  /** A caller that asks what is waiting needs a quick answer. */
   private static final Duration LOOK_LIMIT = Duration.ofSeconds(5);
 
   /** What uses the cluster: hears, on one thread, when it can and when it no longer can. */
@@ -127,7 +127,7 @@ public final class ClusterSeat implements Closeable {
    * @param events hears what happens; must not block
    * @param unwanted asked now and then; this fails once it says yes
    * @throws PutOutException if another try may succeed
-   * @throws IOException if the node is not in the cluster, saying why; nothing is left behind then
+   * @throws IOException if the node is not in the cluster, with the reason; nothing remains then
    */
   public static ClusterSeat take(
       ClusterConfig config,
@@ -241,7 +241,7 @@ public final class ClusterSeat implements Closeable {
     return true;
   }
 
-  /** Not after a close has looked for who is to leave. */
+  /** Refuses once a close has checked which incarnation is to leave. */
   private boolean admit(Incarnations.Joined next) {
     lock.lock();
     try {
@@ -270,7 +270,7 @@ public final class ClusterSeat implements Closeable {
     return config.reservations();
   }
 
-  /** Where the cluster is kept, as another node has to be told. */
+  /** Where the cluster is kept, in the form that another node has to be given. */
   public String zookeeper() {
     return ZooKeeperPlace.of(servers).toString();
   }
@@ -316,7 +316,7 @@ public final class ClusterSeat implements Closeable {
     return incarnations.names().of(node);
   }
 
-  /** Who is in the cluster. */
+  /** The nodes that are in the cluster. */
   public ClusterMembers members() throws IOException {
     return switch (place) {
       case Place.In(ClusterNode node, Life life) when !life.halted().isDone() ->
@@ -385,7 +385,7 @@ public final class ClusterSeat implements Closeable {
   }
 
   /**
-   * Who holds and who waits for the locks of an array.
+   * Which nodes hold or wait for the locks of an array.
    *
    * @throws IOException if ZooKeeper does not say, after some seconds at most
    */
@@ -489,7 +489,7 @@ public final class ClusterSeat implements Closeable {
     }
   }
 
-  /** Only one of those who want to leave does. */
+  /** If several callers want to leave, only one does. */
   private Place giveUp() {
     lock.lock();
     try {

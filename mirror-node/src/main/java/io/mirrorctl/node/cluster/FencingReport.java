@@ -12,8 +12,8 @@ import java.util.function.IntFunction;
  * its JSON.
  *
  * @param nodes those that are up and have a fence command
- * @param unknown those that are up and do not tell, as nodes of the first release: without a fence
- *     command they do not wait
+ * @param unknown those that are up and do not report it, such as nodes of the first release:
+ *     without a fence command they do not wait
  */
 public record FencingReport(boolean required, List<String> nodes, List<String> unknown) {
   public FencingReport {

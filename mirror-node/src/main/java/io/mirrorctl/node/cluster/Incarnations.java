@@ -20,7 +20,7 @@ import java.util.function.Supplier;
 
 /**
  * Begins the incarnations of this node, one after the other, and keeps what outlasts them: its
- * number, and what people call the nodes. Whoever gets an incarnation ends it.
+ * number, and what people call the nodes. The caller that gets an incarnation ends it.
  *
  * <p>Threading: {@link #first} and {@link #next} block, and are for one thread at a time; the rest
  * is for any.
@@ -48,7 +48,7 @@ final class Incarnations {
   private boolean mayReturn = true;
 
   /**
-   * @param sequence on which events are told
+   * @param sequence on which events are delivered
    * @param store of the present incarnation, if there is one now
    */
   Incarnations(
@@ -177,13 +177,13 @@ final class Incarnations {
     return new Joined(node, life);
   }
 
-  /** The failure of a join, which tells whether another try may succeed. */
+  /** The failure of a join, which shows whether a retry may succeed. */
   private IOException failed(Life life, IOException why) {
     mayReturn = !life.hasLost();
     return life.isPutOut() ? new PutOutException(why.getMessage(), why) : why;
   }
 
-  /** Who would fence this node for a death goes by the name that its number has now. */
+  /** A node that fenced this one as dead would use the name that this one's number has now. */
   private void leaveAtOnce(ClusterNode node) {
     try (var _ = LeaveLimit.start(node, config.node(), env)) {
       node.leave();
@@ -197,7 +197,7 @@ final class Incarnations {
     }
   }
 
-  /** Who waits long for its join counts as away, and its number may go to another name. */
+  /** A node that waits long to join counts as away, and its number may go to another name. */
   private void checkNumber(ClusterNode node) throws IOException {
     String owner = NodeNames.read(node.membership().store()).nameOf(number);
     if (!owner.equals(config.node())) {

@@ -25,7 +25,7 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
   /**
    * When a node was there.
    *
-   * @param millis calendar time by the clock of the node that told it
+   * @param millis calendar time by the clock of the node that recorded it
    * @param lost whether it died then and is to come back
    */
   record Sight(long millis, boolean lost) {}

@@ -15,7 +15,7 @@ import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
-/** What one incarnation of the node hears, told on in the order in which it came. */
+/** Passes on the events of one incarnation of the node, in the order in which they came. */
 final class Life implements ClusterNode.Listener {
   private static final Set<HaltCode> PUT_OUT =
       Sets.immutableEnumSet(
@@ -46,7 +46,7 @@ final class Life implements ClusterNode.Listener {
    * @param names gives a node's name for its number; may block
    * @param newcomers the same for a node that has just come
    * @param deaths hears of a node that has died; may block
-   * @param sequence on which events are told
+   * @param sequence on which events are delivered
    */
   Life(
       String self,

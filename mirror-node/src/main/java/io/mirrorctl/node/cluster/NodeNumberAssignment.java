@@ -58,7 +58,7 @@ final class NodeNumberAssignment {
     int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
     NodeNumbers next = own.isPresent() ? known : known.with(number, name);
 
-    // who has a number says that it is there by the same commit, so that it stays its own
+    // a node with a number records its presence in the same commit, so that it keeps the number
     List<Op> ops = new ArrayList<>();
     ops.add(
         own.isPresent()

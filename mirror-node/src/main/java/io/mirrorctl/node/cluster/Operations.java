@@ -10,7 +10,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.util.Optional;
 
-/** What operators have the cluster do, and are told of it. Methods block. */
+/** What operators have the cluster do, and what it reports to them. Methods block. */
 public final class Operations {
   private static final String REASON = "an operator asked for it";
 
@@ -101,7 +101,7 @@ public final class Operations {
     }
   }
 
-  /** How the nodes agree on who is there. */
+  /** How the nodes agree on the membership. */
   public QuorumReport quorum() throws IOException {
     return QuorumReport.of(Answers.await(membership.diagnostics(), "the quorum"), names::of);
   }

@@ -11,14 +11,14 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * How the nodes of a cluster agree on who is there; the names are the keys of its JSON.
+ * How the nodes of a cluster agree on the membership; the names are the keys of its JSON.
  *
  * @param stage of the regroup under way, or {@code STABLE}
  * @param cause of that regroup, or of the last one
  * @param owner of the quorum
  * @param winner of the arbitration in that regroup, if it had one
  * @param arbiters nodes that have an arbiter
- * @param without nodes that have none, or do not tell
+ * @param without nodes that have none, or do not report one
  */
 public record QuorumReport(
     String stage,

@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.OptionalInt;
 import java.util.function.IntFunction;
 
-/** Who is in the cluster, put together from what the membership and the arrays say. */
+/** The nodes in the cluster, put together from what the membership and the arrays report. */
 final class Roster {
   private Roster() {}
 

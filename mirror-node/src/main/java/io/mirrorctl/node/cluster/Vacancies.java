@@ -13,18 +13,18 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * Which number may go to a new name when all have one: that of a node which is away and has left
- * nothing behind, the longest away first. A later life under the same number has a higher
- * incarnation, so whoever was told to refuse the earlier ones lets it in.
+ * Which number may go to a new name when all are taken: that of a node which is away and has left
+ * no work, the longest away first. A later life under the same number has a higher incarnation, so
+ * anything that has fenced the earlier ones lets it in.
  *
- * @param roll who is in the cluster; a node stays there until it is surely dead and fenced
+ * @param roll the nodes in the cluster; a node stays there until it is surely dead and fenced
  * @param tenures the arrays in which a node has a slot, or left one that waits for a takeover
  * @param now calendar time in milliseconds
  */
 record Vacancies(
     NodeNumbers known, Roll roll, Map<Integer, Set<String>> tenures, LastSeen seen, long now) {
 
-  /** Who was there so recently may just be starting again. */
+  /** A node that was present so recently may just be restarting. */
   static final Duration RESTART = Duration.ofSeconds(30);
 
   /** Why a number stays with its name. */
@@ -56,12 +56,12 @@ record Vacancies(
     if (tenures.containsKey(number)) {
       return Optional.of(Obstacle.LEFT_WORK);
     }
-    // a time far in the future is of a clock that was wrong, and tells nothing
+    // a time far in the future comes from a wrong clock, and means nothing
     long away = Math.abs(now - seen.of(number));
     return away < RESTART.toMillis() ? Optional.of(Obstacle.RESTARTS) : Optional.empty();
   }
 
-  /** The number of who has been away longest. */
+  /** The number of the node that has been away longest. */
   Optional<Integer> longestAway() {
     return known.names().keySet().stream()
         .filter(this::isVacant)

@@ -7,8 +7,8 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.util.Optional;
 
 /**
- * Where clusters are kept. As text it is {@code host:port}, several with commas, and behind the
- * last one the root if that is not the usual one: {@code a:2181,b:2181/mirrors}.
+ * Where clusters are kept. As text it is {@code host:port}, several with commas, and after the last
+ * one the root, unless that is the default: {@code a:2181,b:2181/mirrors}.
  *
  * @param servers {@code host:port}, several with commas
  * @param root path of the znode below which each cluster has one with its name

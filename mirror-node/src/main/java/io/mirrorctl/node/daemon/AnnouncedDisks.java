@@ -104,7 +104,7 @@ final class AnnouncedDisks {
     return new DiskFinder.Found(found);
   }
 
-  /** Lock held. The first time it is told. */
+  /** Lock held. Reports an announcement as an event the first time. */
   private Announced known(DiskFinder.Announcement announcement) {
     dropStale();
     Announced known =

@@ -37,12 +37,12 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
     /** It is wanted and cannot be assembled. */
     record Missing(String reason) implements Verdict {}
 
-    /** It is not for this node to take without being told to. */
+    /** This node may take the array only on request. */
     record Foreign(String reason) implements Verdict {}
   }
 
   /**
-   * Who looks.
+   * The node that looks for arrays.
    *
    * @param cluster that the node belongs to
    * @param host its name, which superblocks of this host's own arrays begin with
@@ -179,7 +179,7 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
                 .formatted(cluster, looker.cluster().get()));
   }
 
-  /** Another host that sees the same disks may have it in use, and nothing on them would tell. */
+  /** Another host that sees the same disks may be using the array; they would not show it. */
   private static Optional<Verdict> otherHost(
       DiskSearch.Found member, List<String> disks, Looker looker) {
     String full = member.superblock().setName();

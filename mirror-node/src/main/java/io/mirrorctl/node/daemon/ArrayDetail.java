@@ -65,7 +65,7 @@ public record ArrayDetail(
   /**
    * A slot of the bitmap and the node that holds it.
    *
-   * @param state active, or needs-takeover if that node died or left work behind
+   * @param state active, or needs-takeover if that node died or left unfinished work
    * @param dirtyChunks that it may have written; known only of this node's own slot
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)

@@ -19,7 +19,7 @@ import java.util.function.IntFunction;
  * JSON.
  *
  * @param generation rises when a node takes the array into use or gives it up
- * @param locks by resource: who holds it, then who waits, in the order of the queue
+ * @param locks by resource: the holders, then the waiters, in the order of the queue
  */
 public record ArrayLocks(String name, String lockspace, long generation, List<Entry> locks) {
 
@@ -30,11 +30,11 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
    * @param node empty if it is dead and the slot another's by now
    * @param state granted, converting (waits for a mode and holds another meanwhile) or waiting
    * @param place in the queue, from 1
-   * @param valueValid of the resource: false after who could write its value block died
+   * @param valueValid of the resource: false after a node that could write its value block died
    * @param waitMillis since the request was queued
    * @param heldAtLeastMillis since the owner's last request for the resource took effect, or was
    *     queued: what it held before that is not known
-   * @param behind the nodes that are to let go, or to be served, before
+   * @param behind the nodes that must release the resource, or be served, first
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(

@@ -136,7 +136,7 @@ final class ArrayStarter {
     }
   }
 
-  /** Who has a disk in use may have started the array from it. */
+  /** A process that has a disk in use may have started the array from that disk. */
   private void checkNothingNewer(String disk, IOException why, List<BlockDevice> others)
       throws IOException {
     Optional<Superblock> own = superblock(disk);
@@ -181,7 +181,7 @@ final class ArrayStarter {
         request.coherent() ? Coherence.RANGE_LOCKS : Coherence.CLIENTS,
         announced ->
             announcements.find(
-                announced, // who adds it has checked the server that it names
+                announced, // the adding node has checked the server that it names
                 disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)));
   }
 
@@ -284,7 +284,7 @@ final class ArrayStarter {
     return Optional.ofNullable(open.get(name));
   }
 
-  /** Who looks for other arrays of the same names in the node's cluster, if it has one. */
+  /** The search for other arrays of the same names in the node's cluster, if it has one. */
   Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
     return seat.map(in -> new Namesakes(in, arrays, env));
   }

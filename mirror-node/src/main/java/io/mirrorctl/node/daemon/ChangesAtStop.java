@@ -14,9 +14,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Changes that an array can get only when it is stopped: of its kind of bitmap, which decides who
- * may use the array, and of its logical blocks, by which clients go. Nobody else has it in use
- * meanwhile, and it is taken into use anew. Threading: any thread.
+ * Changes that an array can get only when it is stopped: of its kind of bitmap, which decides which
+ * nodes may use the array, and of its logical blocks, on which clients rely. Nobody else has it in
+ * use meanwhile, and it is taken into use anew. Threading: any thread.
  */
 record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
 
@@ -111,7 +111,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
         }
         array.mirror().checkBitmap(next);
         if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
-          checkNotAttached(array); // it is kept elsewhere who had it
+          checkNotAttached(array); // its last host is recorded elsewhere after the change
         }
       }
       return next;

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Collectors;
 
-/** What is wrong with a node, its arrays and its cluster, in sentences for who is woken by it. */
+/** What is wrong with a node, its arrays and its cluster, in sentences for the person on call. */
 final class Concerns {
   /** Only then a request that has no answer is one. */
   static final long LONG_MILLIS = 5_000;
@@ -39,7 +39,7 @@ final class Concerns {
     var concerns = new Concerns(now);
     cluster.ifPresent(look -> concerns.addCluster(self, look));
     absent.stream()
-        .filter(array -> !array.state().equals("halted")) // told by the node's own
+        .filter(array -> !array.state().equals("halted")) // the node's concern covers it
         .forEach(array ->
             concerns.add(
                 Level.CRITICAL,

@@ -18,7 +18,7 @@ final class ControlServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(ControlServer.class.getName());
   private static final int MOST_CLIENTS = 128;
 
-  /** Clients beyond these that are told so at the same time; others are just closed. */
+  /** How many excess clients at a time get a refusal; others are just disconnected. */
   private static final int MOST_TURNED_AWAY = 16;
 
   private static final Duration ACCEPT_PAUSE = Duration.ofMillis(100);

@@ -50,7 +50,7 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * The socket of a node that is told none.
+   * The socket of a node that has none configured.
    *
    * @param environment of the process
    * @param root whether the process may do anything
@@ -78,12 +78,12 @@ public final class ControlSocket implements Closeable {
     return home.resolve(".mirrorctl").resolve("node.sock");
   }
 
-  /** The socket of this process, a node that is told none. */
+  /** The socket of this process, as a node that has none configured. */
   public static Path defaultPath() {
     return defaultPath(System.getenv(), isRoot(), Path.of(System.getProperty("user.home")));
   }
 
-  /** Where commands look for their node when they are told nothing. */
+  /** Where commands look for their node by default. */
   public static Path ofNode() {
     return ofNode(defaultPath(), System.getenv(), isRoot());
   }

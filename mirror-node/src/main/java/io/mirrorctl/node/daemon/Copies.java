@@ -13,8 +13,8 @@ import java.util.UUID;
 
 /**
  * Disks that a search found with one device UUID: one of them is the member. The others are copies
- * of it, or paths below a multipath device. Superblocks cannot tell: a copy that was tried out may
- * look younger than the member.
+ * of it, or paths below a multipath device. Superblocks do not show which is the member: a copy
+ * that was tried out may look newer than the member.
  */
 final class Copies {
   private Copies() {}
@@ -58,7 +58,7 @@ final class Copies {
         .collect(toImmutableList());
   }
 
-  /** Of disks that are further behind the assembly knows that the array has gone on. */
+  /** If a disk lags further, the assembly knows that the array has gone on without it. */
   private static boolean isOlderState(Found one, Found other) {
     return one.superblock().keepsUpWith(other.superblock()) && one.lacksWritesOf(other);
   }

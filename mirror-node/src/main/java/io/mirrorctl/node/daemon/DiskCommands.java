@@ -133,7 +133,7 @@ final class DiskCommands {
     return atStop.change(changeable(request.array()), request);
   }
 
-  /** Tells where a disk is that another node adds. */
+  /** Specifies where a disk is that another node adds. */
   NodeArray confirm(NodeRequest.Confirm request) throws IOException {
     NodeArray array = changeable(request.array());
     if (request.disk().isPresent()) {

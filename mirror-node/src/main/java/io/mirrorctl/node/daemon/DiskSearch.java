@@ -31,8 +31,8 @@ import java.util.stream.IntStream;
 
 /**
  * Finds members of arrays among the disks that the node is configured to look at, by what their
- * superblocks say. It only reads, disturbs nobody who has a disk in use, and opens nothing that is
- * neither a regular file nor a block device.
+ * superblocks say. It only reads, disturbs no user of a disk, and opens only regular files and
+ * block devices.
  *
  * <p>Threading: any thread. Blocks: as long as the slowest disk takes to answer, some 10 s for an
  * NBD server that is silent, and 30 s at most.
@@ -40,7 +40,7 @@ import java.util.stream.IntStream;
 public final class DiskSearch {
   private static final System.Logger LOG = System.getLogger(DiskSearch.class.getName());
 
-  /** As long as arrays wait for their disks unless told otherwise. */
+  /** As long as arrays wait for their disks by default. */
   private static final Duration LONGEST = Duration.ofSeconds(30);
 
   private final ImmutableList<String> patterns;

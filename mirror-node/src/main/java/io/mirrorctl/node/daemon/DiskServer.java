@@ -28,7 +28,7 @@ import java.util.stream.Collectors;
 /**
  * Exports one raw disk to the nodes of a cluster, and refuses those that are fenced.
  *
- * <p>Threading: any thread. Failure: {@link #start} leaves nothing behind when it fails.
+ * <p>Threading: any thread. Failure: {@link #start} cleans up after itself when it fails.
  */
 public final class DiskServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(DiskServer.class.getName());
@@ -54,10 +54,10 @@ public final class DiskServer implements Closeable {
    *
    * @param disk an absolute path
    * @param export name of the export; the empty name stands for it too
-   * @param state where it is kept who is fenced
+   * @param state where the list of fenced nodes is kept
    * @param anonymousWriters see {@link NodeFences#load}
    * @param force also a disk that holds something and is no member of an array
-   * @param http where it tells how it is, if anywhere
+   * @param http where it reports its status, if anywhere
    */
   public record Config(
       Path disk,
@@ -172,7 +172,7 @@ public final class DiskServer implements Closeable {
     return server.addresses();
   }
 
-  /** Where it tells how it is, with the port that the system chose. */
+  /** Where it reports its status, with the port that the system chose. */
   public Optional<HttpAddress> httpAddress() {
     return http.map(HttpEndpoint::address);
   }

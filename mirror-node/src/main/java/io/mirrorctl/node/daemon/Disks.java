@@ -42,7 +42,7 @@ public final class Disks {
 
   /**
    * @param tls for disks at {@code nbds://} URLs
-   * @param user who opens the disks, for those whom a disk server refuses meanwhile
+   * @param user what opens the disks, shown to clients that a disk server refuses meanwhile
    */
   Disks(NbdClientTls tls, String user) {
     this.tls = tls;
@@ -85,7 +85,7 @@ public final class Disks {
   /**
    * The same for a member of a shared array.
    *
-   * @param self told to servers, which refuse it once it is fenced
+   * @param self sent to servers, which refuse this identity once it is fenced
    */
   public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
       throws IOException {

@@ -16,8 +16,8 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * Tells everybody who listens what happens. Telling never waits: a listener that is too slow loses
- * events, and is told how many.
+ * Delivers events to all listeners. Publishing never waits: a listener that is too slow loses
+ * events, and is notified of how many.
  */
 final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
@@ -63,8 +63,8 @@ final class EventFeed implements AutoCloseable {
   }
 
   /**
-   * Tells a listener from now on, one event after the other, until what is returned is closed or
-   * the feed is.
+   * Calls a listener for each event from now on, in order, until the returned subscription or the
+   * feed is closed.
    *
    * @param io has a thread for it as long as that lasts
    */
@@ -74,7 +74,7 @@ final class EventFeed implements AutoCloseable {
     return subscription;
   }
 
-  /** Subscriptions end when they have told what was there. */
+  /** Subscriptions end when they have delivered their queued events. */
   @Override
   public void close() {
     subscriptions.forEach(Subscription::close);

@@ -11,8 +11,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * An answer that may take long, for those who must not wait for it. It is looked up while somebody
- * asks, by one at a time; who asks gets the last answer if the next one takes too long.
+ * An answer that may take long, for callers that must not wait for it. It is looked up on demand,
+ * one lookup at a time; a caller gets the last answer if the next one takes too long.
  *
  * <p>Threading: any thread.
  */

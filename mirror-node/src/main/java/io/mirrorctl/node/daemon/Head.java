@@ -146,7 +146,7 @@ final class Head implements ClusterSeat.Tenant, Closeable {
     /** Complete when this has to end. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
-    /** Complete when it is known who serves. */
+    /** Complete when it is known which node serves. */
     private final CompletableFuture<Void> decided = new CompletableFuture<>();
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();

@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Tells what becomes of the heads of a cluster, as events and in the log.
+ * Reports what becomes of the heads of a cluster, as events and in the log.
  *
  * <p>Threading: one thread at a time.
  */
@@ -25,10 +25,10 @@ final class HeadNews {
   /** By the names of the arrays. */
   private final Map<String, String> masters = new HashMap<>();
 
-  /** With whom there is no connection, if that was told. */
+  /** The head to which there is no connection, if that was reported. */
   private Optional<String> unheard = Optional.empty();
 
-  /** With whom the interlink is to connect this head. */
+  /** The head to which the interlink is to connect this one. */
   private Optional<String> met = Optional.empty();
 
   private Instant metSince = Instant.MIN;

@@ -6,7 +6,7 @@ import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
 
 /**
- * Where a process tells over HTTP how it is.
+ * Where a process reports its status over HTTP.
  *
  * @param host a name or an address
  * @param port 0 lets the system choose a free one

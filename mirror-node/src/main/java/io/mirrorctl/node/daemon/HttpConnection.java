@@ -100,8 +100,8 @@ final class HttpConnection {
 
   /**
    * Whether the client has not sent its whole request yet, does not take its answer, or has it and
-   * stays, as those who follow news do; not if something of it has arrived that nobody has looked
-   * at, as this host has much to do.
+   * stays, as clients that follow news do. False if data from it has arrived and is still unread
+   * because this host is busy.
    */
   boolean waitsForItsClient() {
     if (following) {

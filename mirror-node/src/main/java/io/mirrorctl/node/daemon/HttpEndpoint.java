@@ -24,14 +24,14 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Tells over HTTP how a process is: {@code /metrics} for Prometheus, {@code /health} (the process
- * answers), {@code /ready} (it does all that it is to do), and {@code /} for people with a browser.
- * Nothing can be changed here.
+ * Reports the status of a process over HTTP: {@code /metrics} for Prometheus, {@code /health} (the
+ * process answers), {@code /ready} (it does all that it is to do), and {@code /} for people with a
+ * browser. Nothing can be changed here.
  *
- * <p>At most {@value #MOST_CONNECTIONS} connections are open. When one more comes, the oldest gives
- * way that waits for its client: who is silent, or only looks on, keeps nobody out. (The JDK's own
- * server can only turn the newcomer away.) A client has {@value #LIMIT_SECONDS} s from its
- * connection to send its request, and as long to take the answer.
+ * <p>At most {@value #MOST_CONNECTIONS} connections are open. When one more comes, the oldest that
+ * waits for its client is closed: a client that is silent, or only watches, keeps no other out.
+ * (The JDK's own server can only turn the newcomer away.) A client has {@value #LIMIT_SECONDS} s
+ * from its connection to send its request, and as long to take the answer.
  *
  * <p>Threading: any thread; each connection has one of {@link Env#io}.
  */
@@ -59,7 +59,7 @@ final class HttpEndpoint implements Closeable {
   @GuardedBy("lock")
   private final Set<HttpConnection> connections = new LinkedHashSet<>();
 
-  /** What is told. */
+  /** What the endpoint reports. */
   interface Source {
     MetricSnapshots metrics();
 
@@ -97,7 +97,7 @@ final class HttpEndpoint implements Closeable {
     return endpoint;
   }
 
-  /** From now on this is told. */
+  /** Reports from this source from now on. */
   void tell(Source next) {
     source = next;
   }

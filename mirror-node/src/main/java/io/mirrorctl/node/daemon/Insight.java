@@ -25,7 +25,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
- * Says who has what, and who waits for whom.
+ * Reports holders and waiters: what each holds, and what each waits for.
  *
  * <p>Threading: any thread; methods block, within limits.
  */
@@ -123,7 +123,7 @@ final class Insight implements AutoCloseable {
         env.wallClock().instant());
   }
 
-  /** Who waits, and for whom: about one array, or about all and the node. */
+  /** What waits, and for what: about one array, or about all and the node. */
   List<Waiter> why(Optional<String> name) throws IOException {
     List<WaitSources.Away> away =
         Stream.concat(arrays.away().stream(), missing())
@@ -175,7 +175,7 @@ final class Insight implements AutoCloseable {
               .findFirst()
               .flatMap(ClusterArray::owing);
     } catch (CommandException e) {
-      return Optional.empty(); // the node is out of its cluster, which is told for itself
+      return Optional.empty(); // the node is out of its cluster, which is reported separately
     }
   }
 

@@ -11,7 +11,7 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * What the disks at hand tell of the other members of their array.
+ * What the disks at hand record about the other members of their array.
  *
  * @param freshest the superblock that counts; empty if no disk at hand has a role
  * @param absent numbers of the disks that it counts on, and that are not at hand

@@ -23,10 +23,10 @@ import tools.jackson.core.JacksonException;
  * The disks that the node's arrays had when they were last in use, kept in a file: what took the
  * place of a disk since the configuration was written is found again, and names that have changed
  * places are noticed. Superblocks decide whether what is said here still holds, so it may be old,
- * another node's, or not there at all. Who had the arrays attached last is kept there, too.
+ * another node's, or not there at all. The file also records which host attached each array last.
  *
- * <p>Threading: any thread. Failure: what cannot be kept is told in the log, and missed by nobody
- * but who would have been helped.
+ * <p>Threading: any thread. Failure: what cannot be saved is logged; only the help that it would
+ * have given is lost.
  */
 final class LastDisks {
   private static final System.Logger LOG = System.getLogger(LastDisks.class.getName());
@@ -41,7 +41,7 @@ final class LastDisks {
   /** By name, the last one to change at the end. */
   private final Map<String, Last> arrays = new LinkedHashMap<>();
 
-  /** Who had them attached last, by UUID. */
+  /** The hosts that had the arrays attached last, by UUID. */
   private final Map<UUID, AttachLock.Claim> claims = new ConcurrentHashMap<>();
 
   /**
@@ -140,7 +140,7 @@ final class LastDisks {
     save();
   }
 
-  /** Who had an array attached last, as far as is known. */
+  /** The host that had an array attached last, as far as is known. */
   AttachLock.Claim claim(UUID array) {
     return claims.getOrDefault(array, AttachLock.Claim.NONE);
   }
@@ -150,7 +150,7 @@ final class LastDisks {
     claims.put(array, now);
   }
 
-  /** Keeps who has an array attached now. Blocks: false if the file cannot be written. */
+  /** Records which host has an array attached now. Blocks: false if the file cannot be written. */
   synchronized boolean claimed(UUID array, AttachLock.Claim now) {
     AttachLock.Claim before = claim(array);
     claims.put(array, now);

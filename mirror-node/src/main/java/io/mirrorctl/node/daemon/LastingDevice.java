@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An array of this node as those use it who do not stop when it does: it outlives the times in
- * which the array is out of use.
+ * An array of this node, for users that do not stop when the array does: this device outlives the
+ * times in which the array is out of use.
  *
  * <p>Failure: while the array is away requests fail. When it is back, and something had been
  * written before that was flushed neither then nor when the array was stopped, the next {@link
@@ -82,7 +82,7 @@ abstract class LastingDevice implements BlockDevice {
     try {
       array = array();
     } catch (IOException e) {
-      return false; // the request tells it anew
+      return false; // the request reports the failure again
     }
     Transfer told = transfer.isWrite() && !transfer.isDurable() ? noted(array, transfer) : transfer;
     return array.clients().start(batch, offset, buffer, told);

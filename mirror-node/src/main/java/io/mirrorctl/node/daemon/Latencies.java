@@ -58,7 +58,7 @@ final class Latencies {
       return counts.stream().sum();
     }
 
-    /** Those behind the earlier moment. */
+    /** The counts since the earlier moment. */
     Counts since(Counts earlier) {
       return new Counts(
           ImmutableLongArray.copyOf(

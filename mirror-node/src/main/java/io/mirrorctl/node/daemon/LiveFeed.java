@@ -20,8 +20,8 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * The page at {@code /}, and what it is told by server-sent events: the state of the node, once a
- * second if it has changed. All who look get the same, and nothing is done while nobody does.
+ * The page at {@code /}, and what it receives as server-sent events: the state of the node, once a
+ * second if it has changed. All viewers get the same, and nothing is done while there are none.
  *
  * <p>Threading: any thread.
  */
@@ -121,7 +121,7 @@ final class LiveFeed {
     }
   }
 
-  /** The events for one who looks. */
+  /** The events for one viewer. */
   Page news() {
     return new Page(
         200,

@@ -26,7 +26,7 @@ import java.util.stream.Stream;
 final class LiveView {
   private static final int MOST_EVENTS = 20;
 
-  /** Bookkeeping, which tells people nothing. */
+  /** Bookkeeping, which means nothing to people. */
   private static final String SUPERBLOCKS = "superblocks-written";
 
   private static final long CLUSTER_MILLIS = 500;

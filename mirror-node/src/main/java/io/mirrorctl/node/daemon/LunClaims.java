@@ -27,7 +27,7 @@ import java.util.concurrent.locks.ReentrantLock;
 final class LunClaims {
   private final NbdExports exports;
 
-  /** Guards what follows, and who may write to {@link #exports}. */
+  /** Guards what follows, and which clients may write to {@link #exports}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Set<UUID> claimed = new HashSet<>();

@@ -50,7 +50,7 @@ final class MeantArray {
   }
 
   /**
-   * Finds it; empty if the disks tell of none, or of several that are all called otherwise.
+   * Finds the array; empty if the disks show none, or several that all have other names.
    *
    * @throws ArrayException if the disks are those of another array, and this one's are not known
    */

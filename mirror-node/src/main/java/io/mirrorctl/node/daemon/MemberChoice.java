@@ -27,7 +27,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
   static final String LEFT_OUT = "left out: ";
 
   /**
-   * Chooses. What is wrong with a disk that stays is said by who opens and reads it.
+   * Chooses. What is wrong with a disk that stays is reported by the code that opens and reads it.
    *
    * @param named what was seen of the disks of the request, in their order
    * @param wanted the array, if that is known
@@ -63,7 +63,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
     boolean isOutdated =
         !others.isEmpty()
             || members.stream().anyMatch(member -> !roll.wants(member) || roll.isPast(member));
-    // else who names one disk of two means that one
+    // else a request that names one disk of two means only that disk
     boolean joins =
         wanted.isPresent() || members.isEmpty() || (isOutdated && !isLookedInto(request));
     List<Found> joined = joins ? join(array.get(), members, wanted.isPresent(), around) : List.of();
@@ -109,7 +109,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
         .toList();
   }
 
-  /** An assembly would overwrite them; only who names them says that they are no copies. */
+  /** An assembly would overwrite them; only naming them declares that they are not copies. */
   private static List<Sight> leaveOutOlder(
       NodeRequest.Assemble request, List<Found> members, List<String> noted) {
     List<Found> older = Copies.olderStates(members, noted);
@@ -125,8 +125,8 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
 
   /**
    * Refuses to start from disks alone that the array had given up here. Their superblocks do not
-   * tell: nobody writes to a disk that has failed. If other nodes have gone on with such a disk
-   * alone, it says so, and misses none.
+   * show that: nothing is written to a failed disk. If other nodes have gone on with such a disk
+   * alone, its superblock records that, and misses no other disk.
    */
   private static void refuseGivenUp(
       NodeRequest.Assemble request, UUID array, List<Found> members, Surroundings around)

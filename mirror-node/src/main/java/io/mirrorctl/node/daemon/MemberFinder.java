@@ -37,7 +37,7 @@ final class MemberFinder {
     this.devices = devices;
   }
 
-  /** Members of arrays on the block devices of the host, wherever the node is told to look. */
+  /** Members of arrays on the host's block devices, wherever the node is configured to look. */
   List<DiskSearch.Found> onHost(List<UUID> arrays) {
     List<DiskSearch.Found> all =
         arrays.isEmpty() ? List.of() : DiskSearch.members(search.look(devices.get()));

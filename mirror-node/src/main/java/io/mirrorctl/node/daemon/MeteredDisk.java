@@ -14,7 +14,7 @@ final class MeteredDisk extends MeteredDevice implements VolatileDevice, Fencing
   private final Consumer<MeteredDisk> closed;
 
   /**
-   * @param closed told when it is
+   * @param closed called when this disk is closed
    */
   MeteredDisk(BlockDevice device, Ticker ticker, Consumer<MeteredDisk> closed) {
     super(device, ticker);

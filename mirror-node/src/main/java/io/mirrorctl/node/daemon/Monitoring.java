@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
-/** Tells one listener what happens, and before that what is wrong already if it wants to know. */
+/** Reports events to one listener, and on request first what is already wrong. */
 final class Monitoring {
   private static final long HEARTBEAT_MILLIS = 1000;
 
@@ -29,7 +29,7 @@ final class Monitoring {
     this.env = env;
   }
 
-  /** Tells what happens until the listener is gone. */
+  /** Reports events until the listener is gone. */
   NodeRequest.Nothing changes() throws IOException, InterruptedException {
     try (EventFeed.Subscription subscription = events.subscribe()) {
       listener.heartbeat(); // now nothing is missed any more

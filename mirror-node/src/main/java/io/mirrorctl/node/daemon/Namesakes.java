@@ -39,7 +39,7 @@ final class Namesakes {
   private final Executor sequence;
   private final AtomicBoolean due = new AtomicBoolean();
 
-  /** Whose session tells of changes; touched in the sequence. */
+  /** The incarnation whose session reports changes; touched in the sequence. */
   private Optional<Incarnation> told = Optional.empty();
 
   /**

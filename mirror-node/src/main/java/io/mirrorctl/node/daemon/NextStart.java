@@ -15,8 +15,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Sees to it that the next start of the node finds the disks that its arrays have now: keeps their
- * names, and tells when the configuration does not cover them. Keeps also who has them attached.
+ * Ensures that the next start of the node finds the disks that its arrays have now: records their
+ * names, and reports when the configuration does not cover them. Also records which hosts have the
+ * arrays attached.
  *
  * <p>Threading: any thread. Files are looked at and written on threads of the environment.
  */
@@ -31,7 +32,7 @@ final class NextStart {
   private final EventFeed events;
   private final Env env;
 
-  /** What was told of an array. */
+  /** What was reported about each array. */
   private final Map<String, String> told = new ConcurrentHashMap<>();
 
   /** This object, and all that is yet to be written. */
@@ -85,8 +86,8 @@ final class NextStart {
   }
 
   /**
-   * Knows who was the last before this start; but nodes that share the array keep that together,
-   * and this one's own word is not worth anything any more.
+   * The lock knows the last host from before this start. But nodes that share the array record that
+   * together, and this node's own record is then no longer valid.
    */
   AttachLock attachLock(NodeArray array) {
     if (array.shared().isPresent()) {

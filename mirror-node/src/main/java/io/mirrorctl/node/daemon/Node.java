@@ -46,7 +46,7 @@ import org.jspecify.annotations.Nullable;
  * A node: runs arrays, for itself or together with the other nodes of its cluster, offers them over
  * NBD, and does what commands ask over the control socket.
  *
- * <p>Threading: any thread. Failure: {@link #start} leaves nothing behind when it fails.
+ * <p>Threading: any thread. Failure: {@link #start} cleans up after itself when it fails.
  */
 public final class Node implements Closeable {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
@@ -228,7 +228,7 @@ public final class Node implements Closeable {
       if (over.isEmpty() || !(e instanceof IOException)) {
         throw e;
       }
-      var failure = new IOException(over.get(), e); // e may tell of anything that this has broken
+      var failure = new IOException(over.get(), e); // e may report any consequence of this
       if (mayTryAgain) {
         return Optional.of(failure);
       }
@@ -282,7 +282,7 @@ public final class Node implements Closeable {
     }
   }
 
-  /** What is told of a node that is not in its cluster yet. */
+  /** The status of a node that is not in its cluster yet. */
   private record Joining(String name) implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
@@ -422,7 +422,7 @@ public final class Node implements Closeable {
     }
   }
 
-  /** What is told over HTTP. */
+  /** What the node reports over HTTP. */
   private final class Told implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
@@ -499,7 +499,7 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Tells a listener what happens from now on, one event after the other, on a thread of its own.
+   * Calls a listener for each event from now on, in order, on a thread of its own.
    *
    * @return ends that when it is closed; the node's end does, too
    */
@@ -538,7 +538,7 @@ public final class Node implements Closeable {
     return portals.map(Portals::addresses).orElse(List.of());
   }
 
-  /** Where it tells how it is, with the port that the system chose. */
+  /** Where it reports its status, with the port that the system chose. */
   public Optional<HttpAddress> httpAddress() {
     return Optional.ofNullable(http).map(HttpEndpoint::address);
   }

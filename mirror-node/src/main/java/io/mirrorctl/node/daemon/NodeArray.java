@@ -205,7 +205,7 @@ final class NodeArray {
     return stopped || lost;
   }
 
-  /** To be told before its clients' requests are waited for, which a disk may hold up. */
+  /** Call this before waiting for its clients' requests, which a disk may hold up. */
   void aboutToStop() {
     mirror.array().aboutToClose();
   }

@@ -45,10 +45,10 @@ final class NodeArrays implements ClusterSeat.Tenant {
   private final AwayArrays away;
   private final Optional<Namesakes> namesakes;
 
-  /** Told of each array before it can be found. */
+  /** Called for each array before it can be found. */
   private final List<Consumer<NodeArray>> before = new CopyOnWriteArrayList<>();
 
-  /** Guards who comes and goes in {@link #running} and {@link #away}, and {@link #ended}. */
+  /** Guards adding to and removing from {@link #running} and {@link #away}, and {@link #ended}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private boolean ended;
@@ -239,7 +239,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
           array
               .shared()
               .map(shared -> new SharedUsersLock(shared.lockspace(), starter::nameOf, env)));
-      running.put(array.name(), array); // behind its export: who sees it connects
+      running.put(array.name(), array); // after its export: a client that sees it connects
       return array;
     } catch (RuntimeException | Error e) {
       mirror.array().aboutToClose();
@@ -318,7 +318,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     }
   }
 
-  /** Tells from now on what happens to it. */
+  /** Reports the array's events from now on. */
   private void follow(NodeArray array) {
     String name = array.name();
     MirrorArray mirror = array.mirror();
@@ -391,7 +391,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
    * Stops an array, which gets a change by that, and takes it into use again. Its NBD clients are
    * disconnected.
    *
-   * @param reason that clients are told
+   * @param reason that clients are given
    */
   NodeArray changeAtStop(String name, String reason, StopChange change)
       throws IOException, InterruptedException {

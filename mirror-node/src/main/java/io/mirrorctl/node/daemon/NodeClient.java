@@ -64,7 +64,7 @@ public final class NodeClient {
     return ask(request, JsonNode.class, _ -> {});
   }
 
-  /** As {@link #ask(NodeRequest)}; tells how it comes along. */
+  /** As {@link #ask(NodeRequest)}; reports progress. */
   public <P, A> A ask(NodeRequest<A> asked, Class<P> progressType, Progress<P> progress)
       throws IOException, InterruptedException {
     checkExists();

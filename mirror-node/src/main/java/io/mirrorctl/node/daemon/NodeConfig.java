@@ -25,14 +25,14 @@ import java.util.Optional;
  * @param diskTls certificates for disks at {@code nbds://} URLs
  * @param cluster that the node belongs to, if any
  * @param arrays to be assembled before the node serves
- * @param http where it tells how it is, if anywhere
+ * @param http where it reports its status, if anywhere
  * @param scan where the node looks for members, and the arrays it is to have besides
  * @param allowed from where clients and initiators may connect over TCP; from everywhere if empty
  * @param targets what it offers over iSCSI
  * @param diskTimeout how long a disk may answer nothing before an array goes on without it; see
  *     {@link ArrayOptions}
  * @param settings what it was started with, as its configuration file would have it; empty if a
- *     program started it. Only told, never used
+ *     program started it. Only reported, never used
  */
 public record NodeConfig(
     String name,
@@ -56,7 +56,7 @@ public record NodeConfig(
     allowed = List.copyOf(allowed);
   }
 
-  /** Without settings to tell of. */
+  /** Without settings to report. */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -217,7 +217,7 @@ public record NodeConfig(
         settings);
   }
 
-  /** The same, telling over HTTP how it is. */
+  /** The same, reporting its status over HTTP. */
   public NodeConfig withHttp(HttpAddress address) {
     return new NodeConfig(
         name,
@@ -266,7 +266,7 @@ public record NodeConfig(
         settings);
   }
 
-  /** The same, told to have been started with these settings. */
+  /** The same, reporting that it was started with these settings. */
   public NodeConfig withSettings(Map<String, Object> told) {
     return new NodeConfig(
         name,

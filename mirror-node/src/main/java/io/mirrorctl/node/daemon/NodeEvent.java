@@ -22,7 +22,7 @@ import tools.jackson.databind.node.ObjectNode;
  * @param action resync, recovery, check or repair, for the events that begin with sync-
  * @param node the node it is about, for the events of a cluster
  * @param message for people
- * @param state whether it tells how things are, and has happened before
+ * @param state whether it reports the current state, which came about earlier
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record NodeEvent(

@@ -106,7 +106,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Tells how an array is. */
+  /** Reports the state of an array. */
   record Detail(String array) implements NodeRequest<ArrayDetail> {
     public Detail {
       ArrayNames.check(array);
@@ -114,7 +114,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Tells of all arrays.
+   * Lists all arrays.
    *
    * @param setNames also the names in their superblocks, which clients of the first release refuse;
    *     its nodes refuse the key
@@ -297,31 +297,31 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Tells what runs, as a configuration file: its keys and their values. Nodes of the first release
-   * do not know it.
+   * Reports what runs, as a configuration file: its keys and their values. Nodes of the first
+   * release do not know it.
    */
   record Config() implements NodeRequest<Map<String, Object>> {}
 
-  /** Tells of the cluster. */
+  /** Describes the cluster. */
   record Members() implements NodeRequest<ClusterMembers> {}
 
-  /** Tells of nodes that were in the cluster and are not; released nodes do not know it. */
+  /** Lists nodes that were in the cluster and no longer are; released nodes do not know it. */
   record AwayNodes() implements NodeRequest<List<AwayNode>> {}
 
-  /** Tells how dead nodes are fenced; nodes of the first release do not know it. */
+  /** Reports how dead nodes are fenced; nodes of the first release do not know it. */
   record Fencing() implements NodeRequest<FencingReport> {}
 
-  /** Tells how the nodes agree on who is there; nodes of the first release do not know it. */
+  /** Reports how the nodes agree on membership; nodes of the first release do not know it. */
   record Quorum() implements NodeRequest<QuorumReport> {}
 
-  /** Tells the locks of one shared array, or of all. */
+  /** Lists the locks of one shared array, or of all. */
   record Locks(Optional<String> array) implements NodeRequest<List<ArrayLocks>> {
     public Locks {
       array.ifPresent(ArrayNames::check);
     }
   }
 
-  /** Tells who waits for what: about one array, or about all and the node. */
+  /** Reports what waits for what: about one array, or about all and the node. */
   record Why(Optional<String> array) implements NodeRequest<List<Waiter>> {
     public Why {
       array.ifPresent(ArrayNames::check);
@@ -374,7 +374,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Tells of the iSCSI targets. */
+  /** Lists the iSCSI targets. */
   record Targets() implements NodeRequest<List<TargetStatus>> {}
 
   /** Changes an iSCSI target. */
@@ -413,10 +413,10 @@ public sealed interface NodeRequest<A> {
   /** Where the node serves its arrays over NBD, as {@code --nbd} names it. */
   record NbdAddresses() implements NodeRequest<List<String>> {}
 
-  /** Tells how requests go to local disks; released nodes do not know it. */
+  /** Reports how requests go to local disks; released nodes do not know it. */
   record DiskIo() implements NodeRequest<DiskIoReport> {}
 
-  /** Tells who serves iSCSI targets together. */
+  /** Reports which nodes serve iSCSI targets together. */
   record Heads() implements NodeRequest<HeadsStatus> {}
 
   /** Has other nodes be the masters of this one's LUNs. */

@@ -43,8 +43,8 @@ final class Portals implements Closeable {
   /**
    * Lets initiators in from now on.
    *
-   * @param shows has them find targets at these addresses; before the first one comes, as who finds
-   *     none may give up for good
+   * @param shows has them find targets at these addresses; called before the first one comes, as an
+   *     initiator that finds no target may give up for good
    */
   synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
     IscsiServer now = server;

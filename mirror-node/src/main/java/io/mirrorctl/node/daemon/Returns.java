@@ -18,7 +18,7 @@ final class Returns {
   private static final long FIRST_PAUSE_MILLIS = 1_000;
   private static final long LONGEST_PAUSE_MILLIS = 30_000;
 
-  /** Who has been back for so long begins anew. */
+  /** An array that has been back for so long starts again with the first pause. */
   private static final long STEADY_MILLIS = 60_000;
 
   private final Predicate<String> attempt;

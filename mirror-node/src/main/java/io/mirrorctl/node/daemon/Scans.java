@@ -57,7 +57,7 @@ final class Scans {
   private static final class Missing {
     private volatile String reason;
 
-    /** Told by who stops it, also while it is being assembled. */
+    /** Set by the thread that stops the array, also while it is being assembled. */
     private volatile boolean unwanted;
 
     private Missing(String reason) {

@@ -21,7 +21,7 @@ public final class ServerProcess {
   private static final long START_SECONDS = 300;
   private static final Duration LOOK_AGAIN = Duration.ofMillis(20);
 
-  /** Settings of the user's own server, and of who started that. */
+  /** Settings of the user's own server, and of the process that started that server. */
   private static final List<String> NOT_ITS =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");
 
@@ -36,7 +36,7 @@ public final class ServerProcess {
    *
    * @param options of the Java machine
    * @param arguments of {@code mirrorctl}: a command that serves, and what it needs
-   * @param log takes what it says, behind what is there
+   * @param log to which its output is appended
    * @param state directory for what it keeps, instead of the user's
    */
   public ServerProcess(List<String> options, List<String> arguments, Path log, Path state)

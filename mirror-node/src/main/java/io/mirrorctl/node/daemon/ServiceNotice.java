@@ -21,9 +21,9 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Tells the service manager that started this process how far it is, by the protocol of {@code
+ * Reports this process's progress to the service manager that started it, by the protocol of {@code
  * sd_notify(3)}: datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no
- * such sockets, so they are the C library's. A manager that cannot be told changes nothing.
+ * such sockets, so they are the C library's. A failure to notify the manager changes nothing.
  *
  * <p>Threading: any thread.
  */
@@ -77,7 +77,7 @@ public final class ServiceNotice {
   }
 
   /**
-   * Tells from now on that this process is not hung, for as long as its timer and its threads do
+   * Reports from now on that this process is not hung, for as long as its timer and its threads do
    * their work. Does nothing if the manager does not watch for that.
    */
   public void keepTelling(Env env) {
@@ -104,7 +104,7 @@ public final class ServiceNotice {
     });
   }
 
-  /** Calls of the C library; loaded only if there is somebody to tell. */
+  /** Calls of the C library; loaded only if there is a manager to notify. */
   @SuppressWarnings("restricted") // calling C is what this class is for
   private static final class Datagram {
     private static final int AF_UNIX = 1;
@@ -158,7 +158,7 @@ public final class ServiceNotice {
       }
     }
 
-    /** Its length tells where an abstract name ends, so there is nothing behind it. */
+    /** The address's length marks the end of an abstract name, so nothing follows the name. */
     private static MemorySegment address(Arena arena, byte[] path) {
       MemorySegment address = arena.allocate(Short.BYTES + path.length);
       address.set(ValueLayout.JAVA_SHORT, 0, (short) AF_UNIX);

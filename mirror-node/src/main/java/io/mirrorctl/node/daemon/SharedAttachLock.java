@@ -29,7 +29,7 @@ import java.util.function.Function;
 /**
  * The lock {@code attached} of an array's lockspace. The node whose client has the array attached
  * holds it in PW; it gets there by EX, and so waits until the node that had the client before has
- * given it up, or can do no harm any more. The value block tells who was the last: 16 bytes of id,
+ * given it up, or can do no harm any more. The value block records the last client: 16 bytes of id,
  * the name, and 8 bytes with the number of the claim. If a node dies that holds PW, the block is no
  * longer valid by the lockspace; it is as that node has left it all the same, and is used.
  */
@@ -39,11 +39,11 @@ final class SharedAttachLock implements AttachLock {
 
   private final Lock lock;
 
-  /** Of who holds it. */
+  /** The callback of the client that holds the lock. */
   @GuardedBy("this")
   private Optional<Runnable> wanted = Optional.empty();
 
-  /** Of who holds it, or held it last. */
+  /** The claim of the client that holds the lock, or held it last. */
   @GuardedBy("this")
   private Claim own = Claim.NONE;
 
@@ -123,7 +123,7 @@ final class SharedAttachLock implements AttachLock {
   }
 
   /**
-   * A lock that rests is told of the first request that it holds up, and of later ones only after
+   * An idle lock is notified of the first request that it blocks, and of later ones only after
    * another grant.
    */
   private void othersWait() {

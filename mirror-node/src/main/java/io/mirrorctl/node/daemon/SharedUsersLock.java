@@ -31,7 +31,7 @@ final class SharedUsersLock implements WriterLock {
   /** So long nodes have to give up a CW that their clients do not need. */
   private static final Duration FOR_NODES = Duration.ofSeconds(2);
 
-  /** So long the cluster has to tell who has it, as while a node's death is dealt with. */
+  /** Time for the cluster to report the lock's holders, such as while it handles a node's death. */
   private static final Duration FOR_CLUSTER = Duration.ofSeconds(60);
 
   private static final Duration FOR_ANSWERS = Duration.ofSeconds(1);
@@ -103,8 +103,8 @@ final class SharedUsersLock implements WriterLock {
   }
 
   /**
-   * Who has it for initiators may have died, or not get the LUN in the end; so only what this node
-   * knows is a no.
+   * A node that holds the lock for initiators may have died, or may not get the LUN in the end. So
+   * the answer is no only if this node knows the array to be a LUN.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -156,7 +156,7 @@ final class SharedUsersLock implements WriterLock {
    * Waits a moment until {@link #isKept} is true.
    *
    * @return the nodes whose clients can write; empty if none can
-   * @throws IOException if the cluster does not tell
+   * @throws IOException if the cluster does not answer
    */
   List<String> awaitKept() throws IOException {
     long began = env.ticker().read();

@@ -15,7 +15,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Who has which slot of an array.
+ * Which node has which slot of an array.
  *
  * @param self the name of this node
  */

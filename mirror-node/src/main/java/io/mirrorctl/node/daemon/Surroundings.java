@@ -9,13 +9,13 @@ import java.util.UUID;
  * not simply the array.
  */
 interface Surroundings {
-  /** Members on all disks that the node is told of, or had in use. */
+  /** Members on all disks that the node was given, or had in use. */
   List<DiskSearch.Found> known();
 
   /** Members on all block devices of the host. */
   List<DiskSearch.Found> host();
 
-  /** Members on disks of which nobody has told, in the directories of those that were named. */
+  /** Members on disks that were not named, in the directories of those that were. */
   List<DiskSearch.Found> beside();
 
   /** The array that had this name when it was last in use here. */
@@ -26,11 +26,11 @@ interface Surroundings {
 
   /**
    * Why disks cannot be used that may be the array's: those that it had when it was last in use
-   * here, or else those that the node is told to look at.
+   * here, or else those that the node is configured to look at.
    */
   List<String> unusable(UUID array);
 
-  /** What to start the node with, if it was told on its command line from which disks to start. */
+  /** What to start the node with, if its command line named the disks to start from. */
   Optional<String> option(List<String> disks);
 
   /** Why an array that calls itself so is another one's to be; empty if nothing says that. */

@@ -12,7 +12,7 @@ import java.util.Optional;
  * @param action resync, recovery, check or repair; of another node, which alone knows the rest,
  *     followed by "by" and its name
  * @param percent 0 to 100, with one digit
- * @param etaSeconds -1 if that cannot be told
+ * @param etaSeconds -1 if unknown
  * @param mismatchBytes bytes found to differ so far, by check or repair
  */
 public record SyncState(

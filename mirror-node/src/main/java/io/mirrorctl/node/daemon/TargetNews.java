@@ -11,7 +11,7 @@ import java.lang.System.Logger.Level;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** Tells a node of a cluster what the cluster's iSCSI targets are, and who serves them. */
+/** Notifies a node of its cluster's iSCSI targets, and of which nodes serve them. */
 final class TargetNews implements ClusterSeat.Tenant {
   private static final System.Logger LOG = System.getLogger(TargetNews.class.getName());
 

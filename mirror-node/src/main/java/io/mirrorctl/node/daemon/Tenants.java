@@ -5,7 +5,7 @@ import io.mirrorctl.node.cluster.ClusterSeat;
 import java.util.List;
 
 /**
- * What uses the cluster, each behind what it needs.
+ * What uses the cluster, each listed after what it needs.
  *
  * <p>Threading: as {@link ClusterSeat.Tenant} says.
  */

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * What is wrong on a node at this moment, told as events.
+ * What is wrong on a node at this moment, reported as events.
  *
  * <p>Threading: any thread.
  */

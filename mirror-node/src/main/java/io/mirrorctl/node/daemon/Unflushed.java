@@ -28,7 +28,8 @@ final class Unflushed<T> {
 
   /**
    * @param flushedAtItsEnd whether something that is not there any more has lost nothing
-   * @param ownLosses how often something has lost writes while it was there, of which it tells
+   * @param ownLosses how often something has lost writes while it was there; it reports these
+   *     losses itself
    */
   Unflushed(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
     this.flushedAtItsEnd = flushedAtItsEnd;

@@ -7,8 +7,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Puts what a node sees together to chains: who waits, for what, and what keeps that from
- * happening. What was told as a reason is not told once more for itself.
+ * Builds chains from what a node sees: what waits, for what, and what keeps that from happening.
+ * What was reported as a reason is not reported again on its own.
  *
  * <p>Threading: one thread, once.
  */
@@ -22,7 +22,7 @@ final class WaitChains {
     this.seen = seen;
   }
 
-  /** All who wait; empty if nobody has for a second. */
+  /** All waiters; empty if none has waited for a second. */
   static List<Waiter> of(WaitSources seen) {
     return new WaitChains(seen).all();
   }
@@ -69,7 +69,7 @@ final class WaitChains {
         .anyMatch(reason -> isSame(waiter, reason) || isReason(waiter, reason));
   }
 
-  /** Trouble of the node that was told as that of an array. */
+  /** Trouble of the node that was reported as that of an array. */
   private static boolean isToldOfArray(Waiter waiter, Waiter before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);
   }

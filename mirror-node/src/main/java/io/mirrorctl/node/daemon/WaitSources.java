@@ -8,7 +8,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * What a node sees of those who wait, at one moment; times are milliseconds.
+ * What a node sees of waiters, at one moment; times are milliseconds.
  *
  * @param self the node's name
  * @param cluster empty if it belongs to none, or its own parts do not say
@@ -60,7 +60,7 @@ record WaitSources(
    * An array that is shared.
    *
    * @param slot this node's
-   * @param nodes who has, or had, the other slots
+   * @param nodes that have, or had, the other slots
    * @param locks empty if ZooKeeper does not say
    * @param left slots of nodes that are gone, which are not taken over yet
    */

@@ -6,12 +6,12 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Somebody who waits, and why; the names are the keys of its JSON.
+ * Something that waits, and why; the names are the keys of its JSON.
  *
  * @param array that it is about; empty if it is about the node
  * @param who as in "the oldest of 3 requests of clients"
  * @param what it waits for
- * @param by who has it, or has to do it
+ * @param by the party that holds what is waited for, or has to do it
  * @param millis for so long; empty if that is not known
  * @param atLeast whether it may have been longer
  * @param advice what can be done about it

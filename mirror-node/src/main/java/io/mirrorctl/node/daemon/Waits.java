@@ -15,7 +15,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Requests that last as long as something is copied or compared, and tell how far that is.
+ * Requests that last as long as something is copied or compared, and report its progress.
  *
  * <p>Threading: any thread.
  */

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head, each behind those that it needs: they begin in this order, and end in
+ * The components of a head, each after those that it needs: they begin in this order, and end in
  * the reverse one.
  *
  * <p>Threading: one thread at a time begins and ends them; any asks how they are.

@@ -14,13 +14,13 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * What a node that serves targets together with others tells them of itself:
+ * What a node that serves targets together with others reports to them about itself:
  * docs/reference/formats.md, Records.
  *
  * @param group tag of its portal group, which is the node's number
  * @param node its name
  * @param incarnation for which the rest counts
- * @param portals where initiators find it, as discovery tells it
+ * @param portals where initiators find it, as discovery reports them
  * @param interlink where the other head connects to it, if it has one
  * @param arrays UUIDs of the LUNs whose arrays it has in use
  * @param sessions of initiators at it, by target

@@ -79,8 +79,8 @@ final class HeadGroups implements PortGroups {
   /**
    * Whether a head that is not the master can do what its mode asks of it.
    *
-   * @param linked whether the interlink is up; who is not one of its two heads cannot tell, and
-   *     takes it for that
+   * @param linked whether the interlink is up; a head that is not one of its two ends cannot know,
+   *     and assumes that it is up
    */
   private boolean serves(Heads.Head head, Heads now, HeadRoles roles, boolean linked) {
     if (mode != TargetMode.PROXY) {

@@ -193,7 +193,7 @@ public final class HeadLink implements LinkView, Closeable {
   private LinkTerms.Unit unit(TargetRecord target, TargetRecord.Lun lun) {
     UUID array = MdUuid.parse(lun.uuid());
     UnitSource.Unit unit = served.get().units().get(array);
-    boolean isKnown = unit != null && heads.get().haveAll(array); // else one of them cannot tell
+    boolean isKnown = unit != null && heads.get().haveAll(array); // else a head lacks the size
     UnitShape shape = lun.shape();
     String flags =
         String.join(

@@ -185,7 +185,7 @@ final class HeadOperations {
   }
 
   /**
-   * Forgets a head that does not come back: initiators are told nothing more of it, and LUNs that
+   * Forgets a head that does not come back: it is no longer reported to initiators, and LUNs that
    * prefer it prefer their master. No other node does so at the same time.
    */
   String forget(String named) throws IOException {
@@ -210,7 +210,7 @@ final class HeadOperations {
     return "%s is forgotten as a node that serves targets".formatted(gone.node());
   }
 
-  /** Whoever leads the LUN next is preferred, if the record still names that head as the master. */
+  /** The LUN's next master is preferred, if the record still names that head as the master. */
   static HeadRoles without(HeadRoles roles, int group) {
     return roles.preferred().equals(Optional.of(group))
         ? new HeadRoles(

@@ -23,7 +23,7 @@ record Heads(SortedMap<Integer, Head> all) {
   /**
    * One of them.
    *
-   * @param isUp whether the incarnation that it tells of is in the cluster
+   * @param isUp whether the incarnation in its entry is in the cluster
    */
   record Head(HeadEntry entry, boolean isUp) {
 
@@ -69,8 +69,8 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * The two whose interlinks connect to each other, or who waits for another one: those that have
-   * been in the cluster longest, so that a newcomer parts nobody. All heads find the same.
+   * The two heads whose interlinks connect to each other, or the one that waits for a second: those
+   * longest in the cluster, so that a newcomer breaks no connection. All heads find the same.
    */
   List<Head> linked() {
     return all.values().stream()
@@ -89,7 +89,7 @@ record Heads(SortedMap<Integer, Head> all) {
     return linked().size() == 2 && !isLinked(group);
   }
 
-  /** Who is connected to a target, at any of them. */
+  /** The sessions with a target, at any of the heads. */
   List<TargetStatus.Session> sessions(String target) {
     return all.values().stream()
         .filter(Head::isUp)
@@ -97,7 +97,7 @@ record Heads(SortedMap<Integer, Head> all) {
         .toList();
   }
 
-  /** The same with who is away by now. */
+  /** The same, updated with which heads are away by now. */
   Heads without(LongPredicate gone) {
     boolean isSame =
         all.values().stream()
@@ -144,7 +144,7 @@ record Heads(SortedMap<Integer, Head> all) {
             master -> able(master.group(), array).filter(head -> head.asMaster().equals(master)));
   }
 
-  /** Whether what the master of a LUN tells of itself is not known here yet. */
+  /** Whether what the master of a LUN reports about itself is not known here yet. */
   boolean isMasterNew(HeadRoles roles) {
     return roles
         .master()
@@ -156,7 +156,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Who is to be the master of a LUN that has none: the preferred head, or the first other one.
+   * The next master of a LUN that has none: the preferred head, or the first other one.
    *
    * @param byLink whether the others reach the master by an interlink only
    */
@@ -168,7 +168,7 @@ record Heads(SortedMap<Integer, Head> all) {
         .or(() -> candidates(array, byLink).findFirst());
   }
 
-  /** Who can be the master of a LUN, the best one first. */
+  /** The heads that can be the master of a LUN, the best one first. */
   Stream<Head> candidates(UUID array, boolean byLink) {
     return all.values().stream()
         .filter(head -> head.has(array))

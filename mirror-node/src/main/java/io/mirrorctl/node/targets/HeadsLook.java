@@ -16,7 +16,7 @@ import java.util.TreeMap;
 import java.util.UUID;
 import java.util.stream.Stream;
 
-/** What one head can tell of all, and of the LUNs that they serve together. */
+/** What one head can report about all heads, and about the LUNs that they serve together. */
 final class HeadsLook {
   private final String self;
   private final Heads heads;
@@ -105,7 +105,7 @@ final class HeadsLook {
 
   /**
    * @param link of this head, if it has one
-   * @param other with whom that connects it
+   * @param other the head at the other end of that link
    */
   HeadsStatus status(
       List<HeadsStatus.Component> components,

@@ -5,7 +5,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Who serves targets together, as {@code ha status} shows it; the names are the keys of its JSON.
+ * The nodes that serve targets together, as {@code ha status} shows them; the names are the keys of
+ * its JSON.
  *
  * @param mode of the targets, as {@link TargetMode} has it; {@code mixed} if they have several;
  *     empty if there are none
@@ -52,7 +53,7 @@ public record HeadsStatus(
    *
    * @param state {@code up} or {@code down}
    * @param reason why it is down, if one was tried
-   * @param node with whom it connects this one; empty if there is nobody
+   * @param node to which it connects this node; empty if there is none
    */
   public record Link(String state, Instant since, Optional<String> reason, Optional<String> node) {}
 
@@ -79,7 +80,7 @@ public record HeadsStatus(
    * A LUN that they serve.
    *
    * @param master empty if it has none now
-   * @param preferred who is to be that
+   * @param preferred the head that is to be the master
    * @param trouble why nobody can use it until an operator does something
    */
   public record Lun(

@@ -32,7 +32,8 @@ import java.util.function.UnaryOperator;
  * The targets that the heads of a cluster serve together, on one of them: docs/protocols/heads.md.
  * One instance is for one incarnation of the node.
  *
- * <p>Threading: any thread; who changes them holds the lock of {@link NodeTargets}.
+ * <p>Threading: any thread; a thread that changes the targets holds the lock of {@link
+ * NodeTargets}.
  */
 public final class JointTargets implements Closeable {
   private static final System.Logger LOG = System.getLogger(JointTargets.class.getName());
@@ -82,7 +83,7 @@ public final class JointTargets implements Closeable {
     /**
      * Lets them in.
      *
-     * @param shows told where, before the first one comes
+     * @param shows called with the addresses, before the first initiator comes
      */
     void open(Consumer<List<Endpoint>> shows) throws IOException;
 
@@ -91,7 +92,7 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * @param changes held by who changes what this node serves
+   * @param changes held by the thread that changes what this node serves
    * @param group tag of this node's portal group
    * @param follow has this node learn what others have changed
    * @param interlink of this node
@@ -237,7 +238,7 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Who is connected to a target at other heads, with their names. */
+  /** The initiators connected to a target at other heads, with the names of those heads. */
   private List<String> initiatorsElsewhere(String target) {
     return heads.sessions(target).stream()
         .filter(session -> !session.head().equals(node)) // those here are known better
@@ -246,7 +247,7 @@ public final class JointTargets implements Closeable {
         .toList();
   }
 
-  /** Who is connected to a LUN at other heads, and reaches its array only by this one. */
+  /** The initiators of a LUN at other heads that reach its array only through this head. */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =
         heads.all().values().stream()
@@ -297,7 +298,7 @@ public final class JointTargets implements Closeable {
     }
     settle();
     if (begun) {
-      look(); // who has changed something may go by who is connected here
+      look(); // the head that made a change may rely on which initiators are connected here
     }
   }
 
@@ -397,7 +398,7 @@ public final class JointTargets implements Closeable {
     });
   }
 
-  /** Learns what all heads have told of themselves until now, unless this one is cut off. */
+  /** Learns what all heads have reported about themselves so far, unless this one is cut off. */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
       var _ = Answers.await(gates.lockspace().catchUp(), "asking who serves targets");
@@ -405,7 +406,7 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** To be called again and again: tells of this head, and has each LUN get its master. */
+  /** Call repeatedly: publishes this head's entry, and has each LUN get its master. */
   public void look() throws IOException {
     looking.lock();
     try {
@@ -497,7 +498,9 @@ public final class JointTargets implements Closeable {
     rest();
   }
 
-  /** Tells the others that they cannot make this head the master, and that nobody is here. */
+  /**
+   * Notifies the others that they cannot make this head the master, and that it has no sessions.
+   */
   private void rest() {
     looking.lock();
     try {
@@ -515,7 +518,7 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Serves nothing more; who is still connected is disconnected. */
+  /** Serves nothing more; disconnects the remaining initiators. */
   @Override
   public void close() throws IOException {
     turn.end();

@@ -71,7 +71,7 @@ public interface LunArrays {
   void claimEverywhere(UUID array) throws IOException;
 
   /**
-   * The same for an array that is a LUN on another node, whoever is connected here.
+   * The same for an array that is a LUN on another node, even if clients are connected here.
    *
    * @return the NBD clients that were connected before, and may go on writing
    */

@@ -32,7 +32,7 @@ public record LunCard(String owner, String target, int lun, LunRecord record) {
     return owner.equals(NOBODY);
   }
 
-  /** Whether ZooKeeper had what was reserved: the card tells nothing of that. */
+  /** Whether ZooKeeper had the reservations: the card does not record them then. */
   boolean isOfCluster() {
     return owner.startsWith(OF_CLUSTER);
   }

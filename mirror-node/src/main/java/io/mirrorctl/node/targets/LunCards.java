@@ -34,7 +34,7 @@ public interface LunCards {
   /**
    * A card as it is kept.
    *
-   * @param number rises with each change, whoever makes it; 0 if there never was a card
+   * @param number rises with each change, by any writer; 0 if there never was a card
    */
   record Kept(long number, Optional<LunCard> card) {}
 }

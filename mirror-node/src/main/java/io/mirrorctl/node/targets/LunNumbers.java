@@ -35,7 +35,7 @@ record LunNumbers(ImmutableList<Former> former) {
    * A number that was given up.
    *
    * @param array whose it was
-   * @param initiators who was connected then; {@link TargetChange#ANY} stands for all
+   * @param initiators that were connected then; {@link TargetChange#ANY} stands for all
    */
   record Former(int number, UUID array, ImmutableSet<String> initiators) {
     private ImmutableSet<String> stillAmong(Collection<String> connected) {
@@ -83,7 +83,7 @@ record LunNumbers(ImmutableList<Former> former) {
     return former.stream().anyMatch(one -> one.number() == number);
   }
 
-  /** Who of these may still have another array open under this number. */
+  /** Which of these initiators may still have another array open under this number. */
   ImmutableSet<String> users(int number, UUID array, Collection<String> connected) {
     return former.stream()
         .filter(one -> one.number() == number && !one.array().equals(array))

@@ -17,9 +17,9 @@ import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Sees to it that each LUN has a master. Only the record of the LUN says who that is; it changes
- * when no command judged by the old one is at the array, on any head, and what a dead head had
- * begun there is taken over.
+ * Ensures that each LUN has a master. Only the record of the LUN says which head that is; it
+ * changes when no command judged by the old one is at the array, on any head, and what a dead head
+ * had begun there is taken over.
  *
  * <p>Threading: {@link #look} is called by one thread, the others by any.
  */
@@ -80,7 +80,10 @@ final class Masters {
 
     private @Nullable Long orphanSince;
 
-    /** Whether it has been the master since, so that who took it away meant it, or is not to be. */
+    /**
+     * Whether this head has been the master since, so that losing the role was intended, or is not
+     * to be the master.
+     */
     private boolean had;
 
     /** Whether the LUN prefers this head, by which an operator may mean something newer. */
@@ -207,7 +210,7 @@ final class Masters {
    * Makes a head the master of a LUN, unless somebody else has become that meanwhile. The change
    * may have to wait for a death, after which the heads are not as they were.
    *
-   * @param from who the record says is the master now
+   * @param from the current master according to the record
    * @return why that cannot be now; empty if it is so
    */
   private Optional<String> lead(LunState state, UUID array, Optional<HeadRoles.Master> from, int to)

@@ -26,7 +26,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The targets of a node, or of its cluster: what operators have made, what initiators see of it,
- * and who is there. A target of a cluster has one head at a time, or is served by several together.
+ * and which initiators are connected. A target of a cluster has one head at a time, or is served by
+ * several together.
  *
  * <p>A change counts at once, also for initiators that are connected, and is durable when it is
  * answered.
@@ -34,7 +35,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: any thread; changes are made one at a time, and logins do not wait for them.
  */
 public final class NodeTargets implements Closeable {
-  /** Whoever serves a target alone, its portals are the same group. */
+  /** The portal group of any node that serves a target alone. */
   private static final int ONLY_GROUP = 1;
 
   private final String node;
@@ -44,7 +45,7 @@ public final class NodeTargets implements Closeable {
   private final boolean isShared;
   private final TargetsElsewhere elsewhere;
 
-  /** Held by who changes what is served. */
+  /** Held by the thread that changes what is served. */
   private final ReentrantLock changes = new ReentrantLock();
 
   /** Null while another node of the cluster may serve them. */
@@ -148,7 +149,7 @@ public final class NodeTargets implements Closeable {
     }
   }
 
-  /** Tells all nodes that this one serves them, as its portals are open. */
+  /** Notifies all nodes that this one serves the targets, as its portals are open. */
   public void tellHead(SharedTargets shared) throws IOException {
     head = () -> Optional.of(node);
     shared.serves(node);
@@ -258,7 +259,7 @@ public final class NodeTargets implements Closeable {
     }
   }
 
-  /** Learns what the cluster's targets are now, and who serves them. */
+  /** Learns what the cluster's targets are now, and which nodes serve them. */
   public void follow(SharedTargets shared) throws IOException {
     Optional<SharedTargets.Server> server = shared.server();
     Supplier<Optional<String>> now =
@@ -270,7 +271,7 @@ public final class NodeTargets implements Closeable {
         head = now;
       }
       List<TargetRecord> records = shared.read();
-      Heads heads = shared.heads(); // who maps an array tells there first that it has it
+      Heads heads = shared.heads(); // a head lists an array as in use before mapping it
       elsewhere.are(records, () -> heads.without(shared::isGone));
       elsewhere.claim(single != null);
       JointTargets ours = joint;
@@ -368,11 +369,11 @@ public final class NodeTargets implements Closeable {
           .mapToInt(LunCard::lun)
           .findFirst();
     } catch (IOException e) {
-      return OptionalInt.empty(); // whoever maps it tells
+      return OptionalInt.empty(); // mapping the array reports the failure
     }
   }
 
-  /** Who serves targets together with this node. */
+  /** The nodes that serve targets together with this node. */
   public HeadsStatus heads() throws CommandException {
     return heads(Map.of());
   }
@@ -556,7 +557,7 @@ public final class NodeTargets implements Closeable {
   /**
    * An array as a LUN.
    *
-   * @param initiators who are connected to the target here, or at a head that needs this one for it
+   * @param initiators those connected to the target here, or at a head that needs this one for it
    */
   public record Use(String target, TargetRecord.Lun lun, List<String> initiators) {
     @Override

@@ -20,7 +20,7 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A target with those who use it.
+ * A target with the initiators that use it.
  *
  * <p>Threading: any thread; the record is changed by one at a time.
  */
@@ -32,7 +32,7 @@ final class ServedTarget {
   private final Env env;
   private final List<Session> sessions = new CopyOnWriteArrayList<>();
 
-  /** Guards what follows, and who comes into {@link #sessions}. */
+  /** Guards what follows, and additions to {@link #sessions}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition someLeft = lock.newCondition();
@@ -63,13 +63,13 @@ final class ServedTarget {
     return sessions;
   }
 
-  /** The names of who is connected. */
+  /** The names of the connected initiators. */
   List<String> initiators() {
     return sessions.stream().map(one -> one.initiator().name()).distinct().toList();
   }
 
   /**
-   * From now on this record counts, and the sessions of whom it does not let in are ended.
+   * Applies this record from now on, and ends the sessions of initiators that it does not let in.
    *
    * @return whether they are over: nothing that they have sent takes effect any more
    */
@@ -107,7 +107,7 @@ final class ServedTarget {
     lock.lock();
     try {
       while (!awaitEnd(List.copyOf(sessions))) {
-        // a disk still has a request; whoever waits here may not go on before
+        // a disk still has a request; the caller must not continue until it ends
       }
     } finally {
       lock.unlock();
@@ -164,7 +164,7 @@ final class ServedTarget {
     return Optional.empty();
   }
 
-  /** Who is connected, as {@code target list} shows it; a node's name is to be told. */
+  /** The sessions, as {@code target list} shows them; the caller supplies the node's name. */
   List<TargetStatus.Session> sessions(String node) {
     return sessions.stream()
         .map(one ->

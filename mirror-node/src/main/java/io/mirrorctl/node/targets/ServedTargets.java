@@ -18,7 +18,7 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Targets that this node shows to initiators, with the units behind them.
+ * Targets that this node shows to initiators, with their units.
  *
  * <p>Threading: one thread at a time changes them, any reads.
  */
@@ -105,7 +105,7 @@ final class ServedTargets {
   /**
    * Changes a target: initiators see what is new once the change is kept.
    *
-   * @return false if a disk still has a request of somebody whom the record keeps out
+   * @return false if a disk still has a request of an initiator that the record keeps out
    */
   boolean replace(ServedTarget target, TargetRecord now, Keep change) throws IOException {
     List<TargetRecord.Lun> gone = missing(target.record(), now);

@@ -43,7 +43,7 @@ public final class SharedTargets implements TargetStore {
     this.numbers = new SharedRecords(node, "numbers");
   }
 
-  /** Runs a task whenever targets, or who serves them, may have changed; it must not block. */
+  /** Runs a task whenever targets, or their heads, may have changed; it must not block. */
   public void watch(Runnable task) throws IOException {
     var _ = Answers.await(targets.watch(task), "watching the targets");
     var _ = Answers.await(heads.watch(task), "watching who serves the targets");
@@ -154,14 +154,14 @@ public final class SharedTargets implements TargetStore {
     record(array).remove();
   }
 
-  // who serves them
+  // which node serves them
 
-  /** Tells the other nodes that this one does. */
+  /** Notifies the other nodes that this one serves the targets. */
   public void serves(String name) throws IOException {
     head().write("%d %s\n".formatted(node.standing().incarnation(), name));
   }
 
-  /** Tells them that it does not any more. */
+  /** Notifies the other nodes that this one no longer serves the targets. */
   public void rests() throws IOException {
     head().remove();
   }
@@ -186,9 +186,9 @@ public final class SharedTargets implements TargetStore {
     return node.standing().isGone(incarnation);
   }
 
-  // who serves them together
+  // which nodes serve them together
 
-  /** What the heads have told of themselves last. */
+  /** What the heads last reported about themselves. */
   Heads heads() throws IOException {
     var all = new ArrayList<Heads.Head>();
     for (String name : Answers.await(heads.names(), "the names of the heads")) {
@@ -204,7 +204,7 @@ public final class SharedTargets implements TargetStore {
     return Heads.of(all);
   }
 
-  /** Tells the others of this head. */
+  /** Publishes this head's entry to the others. */
   void tell(HeadEntry entry) throws IOException {
     own.computeIfAbsent(
             entry.group(),
@@ -213,8 +213,8 @@ public final class SharedTargets implements TargetStore {
   }
 
   /**
-   * Removes what a head that is gone has told, unless it is back. No other node does so at the same
-   * time.
+   * Removes the entry of a head that is gone, unless the head is back. No other node does so at the
+   * same time.
    */
   void forget(HeadEntry gone) throws IOException {
     var record =

@@ -25,7 +25,7 @@ final class TargetLogins implements Targets {
   private final TargetsElsewhere elsewhere;
   private final BooleanSupplier hasLease;
 
-  /** Whoever floods one of them does not hide the other. */
+  /** Separate, so that a flood of refusals or of losses does not hide the other kind. */
   private final Incidents refusals;
 
   private final Incidents losses;
@@ -49,8 +49,8 @@ final class TargetLogins implements Targets {
   }
 
   /**
-   * An address as initiators hear of it. Who listens everywhere is found where the initiator has
-   * reached it: no host is told.
+   * An address as it is reported to initiators. A wildcard address is reported without a host: the
+   * initiator uses the one at which it has reached the portal.
    */
   static String told(Endpoint address) {
     return address instanceof Endpoint.Tcp(String host, int port)
@@ -138,7 +138,7 @@ final class TargetLogins implements Targets {
     refusals.report(initiator, "at %s was not let in: %s".formatted(peer, reason));
   }
 
-  /** How to let in whom no target is offered to. */
+  /** How to let in an initiator to which no target is offered. */
   private Optional<String> advice(String initiator) {
     List<String> targets =
         served.get().stream()

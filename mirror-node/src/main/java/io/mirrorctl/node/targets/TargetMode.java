@@ -15,7 +15,7 @@ public enum TargetMode {
   /** They are as good as the master. */
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
-  /** They tell about it, and let initiators reserve it. */
+  /** They report information about it, and let initiators reserve it. */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
   /** They say no more than that they have it. */

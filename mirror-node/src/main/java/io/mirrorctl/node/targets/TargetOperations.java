@@ -198,7 +198,7 @@ final class TargetOperations {
     }
   }
 
-  /** Who may have a disk of the target open. */
+  /** The initiators that may have a disk of the target open. */
   private List<String> connected(ServedTarget target) {
     return Stream.concat(
             target.initiators().stream(), elsewhere.apply(target.record().name()).stream())
@@ -298,7 +298,7 @@ final class TargetOperations {
                 : ", once this node has a portal: start it with --iscsi ADDR");
   }
 
-  /** Returns when nothing takes effect any more that comes from whom the record keeps out. */
+  /** Returns once no request of an initiator that the record keeps out can take effect. */
   private void replace(ServedTarget target, TargetRecord now) throws IOException {
     if (!served.replace(target, now, () -> store.put(now))) {
       throw refused(

@@ -20,7 +20,7 @@ import java.util.Set;
  * @param name its iSCSI name
  * @param mode how the heads of a cluster serve it together; empty if one node at a time does
  * @param luns by number
- * @param initiators who may log in
+ * @param initiators that may log in
  */
 public record TargetRecord(
     String name, Optional<TargetMode> mode, List<Lun> luns, List<Initiator> initiators) {
@@ -95,7 +95,7 @@ public record TargetRecord(
   }
 
   /**
-   * Who may log in.
+   * An initiator that may log in.
    *
    * @param name of an initiator, or {@link TargetChange#ANY}
    */

@@ -16,8 +16,8 @@ import java.util.function.Function;
  * @param balanced whether all heads are as good as the master
  * @param head the node that serves it now; empty if none does, or several can
  * @param heads all that do
- * @param initiators who may log in
- * @param sessions who has
+ * @param initiators that may log in
+ * @param sessions of those that have logged in
  */
 public record TargetStatus(
     String iqn,
@@ -30,7 +30,7 @@ public record TargetStatus(
     List<Session> sessions) {
 
   /**
-   * A target with those who serve it, and the state of its LUNs on this node.
+   * A target with the heads that serve it, and the state of its LUNs on this node.
    *
    * @param units those of this node's LUNs
    */
@@ -121,11 +121,11 @@ public record TargetStatus(
       String state) {}
 
   /**
-   * Who may log in.
+   * An initiator that may log in.
    *
    * @param name of an initiator, or {@code any}
-   * @param chap {@code none}; {@code one-way} if it has to prove who it is; {@code mutual} if the
-   *     target does too
+   * @param chap {@code none}; {@code one-way} if the initiator has to authenticate; {@code mutual}
+   *     if the target does too
    */
   public record Allowed(String name, String chap) {}
 

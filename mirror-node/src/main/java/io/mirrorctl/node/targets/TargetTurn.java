@@ -23,9 +23,9 @@ import java.util.concurrent.locks.ReentrantLock;
  * Has the heads of a cluster change its targets one at a time, and each know of a change before it
  * is answered: docs/protocols/heads.md.
  *
- * <p>Who changes something has the lock {@code targets-turn} in EX. Each head holds {@code
- * targets-known} in PR; who has made a change asks for it in EX, and a head gives way once it has
- * followed.
+ * <p>A head that changes something holds the lock {@code targets-turn} in EX. Each head holds
+ * {@code targets-known} in PR. A head that has made a change requests that lock in EX, and each
+ * head gives way once it has followed the change.
  *
  * <p>Threading: any thread.
  */
@@ -42,10 +42,10 @@ final class TargetTurn implements Closeable {
   private final Follow follow;
   private final Env env;
 
-  /** Held by who uses {@link #turn}; before {@link #telling}. */
+  /** Held by the thread that uses {@link #turn}; before {@link #telling}. */
   private final ReentrantLock changing = new ReentrantLock(true);
 
-  /** Held by who uses {@link #known}. */
+  /** Held by the thread that uses {@link #known}. */
   private final ReentrantLock telling = new ReentrantLock();
 
   /** Whether another head waits for this one, and nobody here sees to it. */
@@ -210,13 +210,13 @@ final class TargetTurn implements Closeable {
     } catch (IOException e) {
       LOG.log(Level.WARNING, "a change of targets does not count here yet: {0}", e.getMessage());
       return false;
-    } catch (RuntimeException e) { // a bug; who waits for this head would do so for ever
+    } catch (RuntimeException e) { // a bug; heads that wait for this one would wait for ever
       LOG.log(Level.ERROR, "a change of targets does not count here yet", e);
       return false;
     }
   }
 
-  /** This head follows no more changes; who makes some waits until it is closed. */
+  /** This head follows no more changes; a head that makes one waits until this is closed. */
   void end() {
     closed = true;
   }

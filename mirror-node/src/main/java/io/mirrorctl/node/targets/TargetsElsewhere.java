@@ -13,7 +13,7 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * What a node of a cluster knows of its targets, whoever serves them.
+ * What a node of a cluster knows of its targets, whichever node serves them.
  *
  * <p>Threading: one thread changes it, any reads.
  */
@@ -37,12 +37,12 @@ final class TargetsElsewhere {
     return records.stream().filter(target -> target.name().equals(name)).findFirst();
   }
 
-  /** Those who serve targets together. */
+  /** The heads that serve targets together. */
   Heads heads() {
     return heads.get();
   }
 
-  /** These are the targets now, and those who serve some of them together. */
+  /** Sets the current targets, and the heads that serve some of them together. */
   void are(List<TargetRecord> now, Supplier<Heads> by) {
     records = List.copyOf(now);
     heads = by;

@@ -18,8 +18,8 @@ interface UnitSource {
    *
    * @param medium has size 0 while the array is not there
    * @param stranger the card on the array's disks, if it is another node's
-   * @param rest what is behind the unit, the medium too; closed when it is no LUN of this node any
-   *     more
+   * @param rest the resources that the unit uses, the medium too; closed when the unit is no longer
+   *     a LUN of this node
    */
   record Unit(
       LogicalUnit logical,

@@ -1,5 +1,6 @@
 /**
- * The iSCSI targets of a node: which arrays are their logical units, who may log in, and who has.
+ * The iSCSI targets of a node: which arrays are their logical units, which initiators may log in,
+ * and which have.
  *
  * <p>Not API: may change in any release.
  */
