@@ -41,7 +41,8 @@ public final class CommandProxy implements LinkListener, MasterPath {
   private volatile long downSince;
 
   /** What goes each way over one connection. */
-  private record Connection(LinkSession link, Errands errands, GuestCommands guests) {}
+  private record Connection(
+      LinkSession link, ForwardedCommands forwarded, ReceivedCommands guests) {}
 
   /**
    * @param targets of this head, by name
@@ -71,13 +72,13 @@ public final class CommandProxy implements LinkListener, MasterPath {
     if (now == null) {
       throw new DeviceException(IoFailure.BUSY, "the interlink to the master is down");
     }
-    return now.errands.execute(errand);
+    return now.forwarded.execute(errand);
   }
 
   @Override
   public boolean start(Batch batch, Errand errand) {
     Connection now = connection;
-    return now != null && now.errands.start(batch, errand);
+    return now != null && now.forwarded.start(batch, errand);
   }
 
   /** A session of this head is over, and its commands have ended. */
@@ -86,7 +87,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
     if (known.remove(session)) {
       Connection now = connection;
       if (now != null) {
-        now.errands.ended(session);
+        now.forwarded.ended(session);
       }
     }
   }
@@ -94,7 +95,10 @@ public final class CommandProxy implements LinkListener, MasterPath {
   @Override
   public void up(LinkSession link) {
     connection =
-        new Connection(link, new Errands(link, known, env), new GuestCommands(link, targets, env));
+        new Connection(
+            link,
+            new ForwardedCommands(link, known, env),
+            new ReceivedCommands(link, targets, env));
   }
 
   @Override
@@ -106,7 +110,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
     }
     ProxyWord word = ProxyWord.read(message);
     if (word == ProxyWord.RESULT) {
-      now.errands.ended(id, message);
+      now.forwarded.ended(id, message);
     } else {
       now.guests.received(word, id, message);
     }
@@ -118,7 +122,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
     downSince = env.ticker().read();
     connection = null;
     if (was != null) {
-      was.errands.lost();
+      was.forwarded.lost();
       was.guests.lost();
     }
   }

@@ -10,7 +10,9 @@ import java.util.UUID;
 
 /** What a message about commands says: its first four bytes. */
 enum ProxyWord {
-  /** Part of the text that describes a session that sends commands, see {@link GuestCommands}. */
+  /**
+   * Part of the text that describes a session that sends commands, see {@link ReceivedCommands}.
+   */
   SESSION(0),
   /** That session is over. */
   SESSION_OVER(1),

@@ -46,14 +46,14 @@ class PlantedForwardingBugsTest {
     return List.of(
         bug(
             "a head serves a visit without the range",
-            "ha/GuestCommands",
+            "ha/ReceivedCommands",
             "if (visit == Visit.REFUSED) {",
             "if (false) {",
             THIRD_NODE,
             "[writers]"),
         bug(
             "a head refuses a visit that it carries out",
-            "ha/GuestCommands",
+            "ha/ReceivedCommands",
             "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN); return;",
             "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN);",
             THIRD_NODE,
@@ -81,14 +81,14 @@ class PlantedForwardingBugsTest {
             "never ends"),
         bug(
             "a lost visit is repeated at once",
-            "ha/Errands",
+            "ha/ForwardedCommands",
             "if (!errand.modifies()) {",
             "if (!errand.modifies() || errand.isVisit()) {",
             SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
             "[the block]"),
         bug(
             "a head carries out a write for another one that its host does not count on",
-            "ha/GuestCommands",
+            "ha/ReceivedCommands",
             "boolean may = countsFor() > 0 && (begun || mayWaitFor() > 0);",
             "boolean may = true;",
             SCHEDULES + "aLostVisitDoesNotBeginAfterItWasRepeated",
@@ -109,7 +109,7 @@ class PlantedForwardingBugsTest {
             "[the answer]"),
         bug(
             "a head does not say by which record it has judged",
-            "ha/Errands",
+            "ha/ForwardedCommands",
             "putLong(errand.version())",
             "putLong(0)",
             SCHEDULES + "aVisitDoesNotBeginAfterAReset",

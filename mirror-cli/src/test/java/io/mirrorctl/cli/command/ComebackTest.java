@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What a node brings back by itself after it halted, when others went on meanwhile. */
-class ComebackTest {
+class ReassemblyTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
   private CommandRig stays;

@@ -17,7 +17,7 @@ import java.util.concurrent.TimeUnit;
  * One request to a disk. It is over for the waiter when the disk has answered, or when it is
  * {@linkplain #leave left}; its buffer is free only when the disk has answered.
  */
-class DiskRequest extends Pulse.Sent implements Runnable {
+class DiskRequest extends HangDetector.Sent implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
 
   /** After so long a thread is asked for again. */

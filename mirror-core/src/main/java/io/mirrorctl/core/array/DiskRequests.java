@@ -53,7 +53,7 @@ final class DiskRequests {
   /** How many threads wait for requests to return. */
   private final AtomicInteger waiting = new AtomicInteger();
 
-  private final Pulse pulse = new Pulse();
+  private final HangDetector detector = new HangDetector();
 
   /** Why nothing is sent to it any more; null while it is in use. Changed under the lock. */
   private volatile String givenUp;
@@ -90,9 +90,9 @@ final class DiskRequests {
 
   /** The disk has answered; returns whether somebody still waited for it. */
   boolean answered(DiskRequest request) {
-    boolean awaited = pulse.answered(request);
+    boolean awaited = detector.answered(request);
     if (lagging) {
-      lagging = pulse.isLagging();
+      lagging = detector.isLagging();
     }
     if (waiting.get() > 0) {
       tellReturned();
@@ -102,7 +102,7 @@ final class DiskRequests {
 
   /** Nobody is to wait for it any more; returns whether somebody did. */
   boolean left(DiskRequest request) {
-    return pulse.left(request);
+    return detector.left(request);
   }
 
   // ---- for senders of requests
@@ -132,7 +132,7 @@ final class DiskRequests {
 
   /** In this order {@link #giveUp} sees the request, or this sees that the device is given up. */
   private void register(DiskRequest request) throws DeviceException {
-    pulse.sent(request);
+    detector.sent(request);
     String reason = givenUp;
     if (reason != null) {
       boolean _ = withdraw(request);
@@ -142,7 +142,7 @@ final class DiskRequests {
 
   /** It was not sent after all; returns whether somebody still waited for it. */
   private boolean withdraw(DiskRequest request) {
-    boolean awaited = pulse.withdrawn(request);
+    boolean awaited = detector.withdrawn(request);
     if (waiting.get() > 0) {
       tellReturned();
     }
@@ -216,7 +216,7 @@ final class DiskRequests {
    * @return false if the device cannot; the request is forgotten then
    */
   boolean start(StartedDiskRequest request, Predicate<Transfer> start) {
-    pulse.sent(request); // before the question, as in register
+    detector.sent(request); // before the question, as in register
     if (givenUp == null && begin(request, request.transfer(), start)) {
       return true;
     }
@@ -251,7 +251,7 @@ final class DiskRequests {
       if (givenUp == null) {
         givenUp = reason;
       }
-      for (Pulse.Sent request : pulse.awaited()) {
+      for (HangDetector.Sent request : detector.awaited()) {
         ((DiskRequest) request).leave(gone(reason));
       }
       returned.signalAll();
@@ -272,7 +272,7 @@ final class DiskRequests {
   void takeBack() throws IOException {
     lock.lock();
     try {
-      if (!returns(pulse::changes, SOON_NANOS) || isInDoubt()) {
+      if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) {
         throw stillOut();
       }
       givenUp = null;
@@ -305,7 +305,7 @@ final class DiskRequests {
 
   /** What keeps it from being taken back, for people. */
   ArrayException stillOut() {
-    int changes = pulse.changes();
+    int changes = detector.changes();
     String what =
         changes == 0
             ? "%s: the connection was lost with writes under way, which its server may still carry out; try again when the server has answered for 10 s"
@@ -317,12 +317,12 @@ final class DiskRequests {
 
   /** Whether something that was sent to it may still change it. */
   boolean isOut() {
-    return pulse.changes() > 0 || isInDoubt();
+    return detector.changes() > 0 || isInDoubt();
   }
 
   /** Whether anything that was sent to it has had no answer, or may still change it. */
   boolean owesAnswers() {
-    return pulse.out() > 0 || isInDoubt();
+    return detector.out() > 0 || isInDoubt();
   }
 
   /** Whether a connection was lost with changes under way that may still be carried out. */
@@ -339,11 +339,11 @@ final class DiskRequests {
     lock.lock();
     try {
       waiting.incrementAndGet();
-      while (givenUp == null && pulse.changes() > 0) {
+      while (givenUp == null && detector.changes() > 0) {
         returned.awaitUninterruptibly();
       }
       waiting.decrementAndGet();
-      return returns(pulse::out, SOON_NANOS);
+      return returns(detector::out, SOON_NANOS);
     } finally {
       lock.unlock();
     }
@@ -353,7 +353,7 @@ final class DiskRequests {
   boolean haveReturned() {
     lock.lock();
     try {
-      return givenUp == null && returns(pulse::out, BACKLOG_NANOS) && !isInDoubt();
+      return givenUp == null && returns(detector::out, BACKLOG_NANOS) && !isInDoubt();
     } catch (InterruptedIOException e) {
       return false;
     } finally {
@@ -364,13 +364,13 @@ final class DiskRequests {
   // ---- for the watch
 
   boolean isBusy() {
-    return pulse.isAwaited();
+    return detector.isAwaited();
   }
 
   /** So much time has passed. */
   void pass(long nanos) {
-    pulse.pass(nanos);
-    for (Pulse.Sent request : pulse.late()) {
+    detector.pass(nanos);
+    for (HangDetector.Sent request : detector.late()) {
       lagging = true;
       ((DiskRequest) request).leave(new LateException(disk()));
     }
@@ -383,7 +383,7 @@ final class DiskRequests {
    */
   Optional<String> overdue(long limit) {
     String dismissed = dismissal;
-    boolean silent = pulse.isSilentFor(dismissed == null ? limit : DISMISSED_NANOS);
+    boolean silent = detector.isSilentFor(dismissed == null ? limit : DISMISSED_NANOS);
     return givenUp != null || !silent
         ? Optional.empty()
         : Optional.of(
@@ -394,12 +394,12 @@ final class DiskRequests {
 
   /** Whether somebody waits for it that has to, and it answers nothing. */
   boolean isSilent() {
-    return pulse.isSilentFor(DISMISSED_NANOS);
+    return detector.isSilentFor(DISMISSED_NANOS);
   }
 
   /** It stays in use all the same. */
   void forgive() {
-    pulse.restart();
+    detector.restart();
   }
 
   /** Whether a read is out that took too long: until it returns, others are better asked. */

@@ -64,7 +64,7 @@ public final class MirrorArray implements Closeable {
   private final ExpectedDisks expected;
   private final ProposedChange proposed;
   private final DiskWatch watch;
-  private final Departed departed = new Departed();
+  private final RemovedDisks removedDisks = new RemovedDisks();
   private final ArrayNote note;
   private final Supplier<ArrayControl> control = Suppliers.memoize(this::makeControl);
   private final Env env;
@@ -207,7 +207,7 @@ public final class MirrorArray implements Closeable {
    * @param uuid of the device; null if it has none
    */
   void checkDeparted(BlockDevice disk, UUID uuid) throws ArrayException {
-    departed.check(disk, uuid);
+    removedDisks.check(disk, uuid);
   }
 
   /**
@@ -215,7 +215,7 @@ public final class MirrorArray implements Closeable {
    */
   Optional<Member> stillOut() {
     return Stream.concat(
-            members.current().legs().stream().map(Leg::member), departed.all().stream())
+            members.current().legs().stream().map(Leg::member), removedDisks.all().stream())
         .filter(member -> member.stillOut().isPresent())
         .findFirst();
   }
@@ -274,14 +274,14 @@ public final class MirrorArray implements Closeable {
 
   /** The disk is no member any more. */
   void letGo(Member member) throws IOException {
-    departed.add(member);
+    removedDisks.add(member);
     member.leaveBehind();
     member.close();
   }
 
   /** The same for a caller that cannot wait until the disk is closed. */
   void letGoLater(Member member) {
-    departed.add(member);
+    removedDisks.add(member);
     member.leaveBehind();
     io.execute(() -> close(member::close, member.disk()));
   }

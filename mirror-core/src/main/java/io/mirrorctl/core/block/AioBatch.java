@@ -45,7 +45,7 @@ final class AioBatch implements Batch {
   private final MemorySegment blocks;
   private final MemorySegment pointers;
   private final BooleanSupplier[] permissions = new BooleanSupplier[MOST];
-  private final Departures departures = new Departures();
+  private final SubmitHooks hooks = new SubmitHooks();
 
   /** What may hold the caller, or {@link #NOBODY}, or {@link #GONE}. */
   private final long[] holders = new long[MOST];
@@ -151,7 +151,7 @@ final class AioBatch implements Batch {
 
   @Override
   public void onSubmit(Runnable begin) {
-    departures.add(begin);
+    hooks.add(begin);
   }
 
   @Override
@@ -218,7 +218,7 @@ final class AioBatch implements Batch {
       begin(kept == null ? to : kept);
     }
     try {
-      departures.begin();
+      hooks.begin();
       handOverAll(to);
     } finally {
       if (helped) {

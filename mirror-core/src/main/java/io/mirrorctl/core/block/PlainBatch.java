@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 /** What devices have begun by themselves. */
 final class PlainBatch implements Batch {
-  private final Departures departures = new Departures();
+  private final SubmitHooks hooks = new SubmitHooks();
 
   @Override
   public boolean hasRoom() {
@@ -11,11 +11,11 @@ final class PlainBatch implements Batch {
 
   @Override
   public void onSubmit(Runnable begin) {
-    departures.add(begin);
+    hooks.add(begin);
   }
 
   @Override
   public void submit() {
-    departures.begin();
+    hooks.begin();
   }
 }

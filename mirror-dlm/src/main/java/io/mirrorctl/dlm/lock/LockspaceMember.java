@@ -139,7 +139,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     synchronized (locks) {
       all = List.copyOf(locks.values());
     }
-    new Departure(this, all, () -> sweep.finish(() -> vacate(how, outcome))).start();
+    new LeaveLockspace(this, all, () -> sweep.finish(() -> vacate(how, outcome))).start();
   }
 
   private void vacate(Leaving how, CompletableFuture<LeaveOutcome> outcome) {

@@ -57,7 +57,7 @@ final class ClusterMember {
   private Duration joinLimit = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
   private Heartbeat heartbeat;
-  private volatile Seat seat;
+  private volatile ViewMembership seat;
 
   ClusterMember(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
@@ -143,7 +143,7 @@ final class ClusterMember {
 
   private void entered(Joining.Entered entered) {
     heartbeat = entered.heartbeat();
-    seat = new Seat(this, entered);
+    seat = new ViewMembership(this, entered);
     seat.start(entered.sent());
     LOG.info("{} is in the view", seat.id());
     if (joinTimedOut) {
@@ -442,7 +442,7 @@ final class ClusterMember {
   }
 
   Optional<Incarnation> self() {
-    return Optional.ofNullable(seat).map(Seat::id);
+    return Optional.ofNullable(seat).map(ViewMembership::id);
   }
 
   /** Only once this node is in the view. */
@@ -476,7 +476,7 @@ final class ClusterMember {
   }
 
   /** Callable from anywhere. */
-  Seat seat() {
+  ViewMembership seat() {
     Invariant.check(seat != null, "node %d is not in the view yet", settings.node());
     return seat;
   }

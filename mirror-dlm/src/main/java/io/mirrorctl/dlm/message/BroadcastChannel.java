@@ -33,7 +33,7 @@ public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
   private final MessageExchange exchange;
   private final Receiving receiving;
-  private final Sending sending;
+  private final MessageSender sending;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private boolean closing;
   private boolean releasing;
@@ -62,7 +62,8 @@ public final class BroadcastChannel implements LockspaceListener {
     exchange = kind.apply(state);
     receiving = new Receiving(state, exchange, this::armed);
     sending =
-        new Sending(state, exchange, receiving, new Watchdog(state, loop, limit), this::changed);
+        new MessageSender(
+            state, exchange, receiving, new Watchdog(state, loop, limit), this::changed);
     state.onEnd(_ -> closed.complete(null));
   }
 
@@ -92,10 +93,10 @@ public final class BroadcastChannel implements LockspaceListener {
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
-    return pending(new Turn.Single(message, delivery), delivery);
+    return pending(new SendRequest.Single(message, delivery), delivery);
   }
 
-  private <T> Pending<T> pending(Turn turn, CompletableFuture<T> outcome) {
+  private <T> Pending<T> pending(SendRequest turn, CompletableFuture<T> outcome) {
     if (closed.isDone()) {
       turn.notBegun(state.end().orElse("the channel is closed")); // the loop may be, too
     } else {

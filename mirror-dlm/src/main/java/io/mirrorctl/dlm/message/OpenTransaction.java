@@ -6,8 +6,8 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /** A turn of several messages, as its user has it. */
-final class OpenTransaction implements Transaction, Turn {
-  private final Sending sending;
+final class OpenTransaction implements Transaction, SendRequest {
+  private final MessageSender sending;
   private final ChannelState state;
   private final boolean joining;
   private final CompletableFuture<Begun> begun = new CompletableFuture<>();
@@ -18,7 +18,7 @@ final class OpenTransaction implements Transaction, Turn {
   private boolean ending;
   private volatile boolean interrupted;
 
-  OpenTransaction(Sending sending, ChannelState state, boolean joining) {
+  OpenTransaction(MessageSender sending, ChannelState state, boolean joining) {
     this.sending = sending;
     this.state = state;
     this.joining = joining;

@@ -67,7 +67,7 @@ final class PlantedBugs {
           bug(
                   "A12",
                   "who waits for its turn to change something answers no messages",
-                  "dlm/message/Sending",
+                  "dlm/message/MessageSender",
                   "return !holds && !asksForAll;",
                   "return !holds && !asks;")
               .hanging(),
@@ -341,7 +341,7 @@ final class PlantedBugs {
               "back",
               "a disk is taken back while what it was sent before it failed is still out",
               "core/array/DiskRequests",
-              "if (!returns(pulse::changes, SOON_NANOS) || isInDoubt()) { throw stillOut(); }",
+              "if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) { throw stillOut(); }",
               ""),
           bug(
               "stopped",

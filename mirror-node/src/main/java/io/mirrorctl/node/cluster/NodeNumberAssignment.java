@@ -111,7 +111,7 @@ final class NodeNumberAssignment {
     if (wanted.isPresent()) {
       int number = wanted.getAsInt();
       String other = known.names().get(number);
-      if (other != null && (free.isPresent() || !vacancies(known, seen, roll).isVacant(number))) {
+      if (other != null && (free.isPresent() || !reuse(known, seen, roll).isVacant(number))) {
         throw refused(
             "number %d is that of node %s; choose another, or leave --node-number out"
                 .formatted(number, other));
@@ -121,8 +121,8 @@ final class NodeNumberAssignment {
     if (free.isPresent()) {
       return free.get();
     }
-    Vacancies vacancies = vacancies(known, seen, roll);
-    return vacancies
+    NodeNumberReuse reuse = reuse(known, seen, roll);
+    return reuse
         .longestAway()
         .orElseThrow(() ->
             refused(
@@ -130,11 +130,11 @@ final class NodeNumberAssignment {
                     .formatted(
                         NodeNumbers.HIGHEST,
                         name,
-                        vacancies.obstacles(),
-                        Vacancies.RESTART.toSeconds())));
+                        reuse.obstacles(),
+                        NodeNumberReuse.RESTART.toSeconds())));
   }
 
-  private Vacancies vacancies(NodeNumbers known, LastSeen seen, Roll roll) throws IOException {
+  private NodeNumberReuse reuse(NodeNumbers known, LastSeen seen, Roll roll) throws IOException {
     if (!roll.unaware().isEmpty()) {
       throw refused(
           "all %d node numbers have a name, and none can go to another while nodes of an earlier release are in the cluster: %s; restart them with this one"
@@ -142,7 +142,7 @@ final class NodeNumberAssignment {
                   NodeNumbers.HIGHEST,
                   String.join(", ", roll.unaware().stream().sorted().map(known::nameOf).toList())));
     }
-    return new Vacancies(
+    return new NodeNumberReuse(
         known,
         roll,
         Answers.await(Tenures.read(store), "the slots of the nodes"),

@@ -11,7 +11,7 @@ import java.util.TreeMap;
 /**
  * Whose number is whose: names are for people, numbers for the records. Kept in one entry, so that
  * two nodes cannot take one number, nor one name two: docs/reference/formats.md. A number stays
- * with its name until all have one; then see {@link Vacancies}.
+ * with its name until all have one; then see {@link NodeNumberReuse}.
  *
  * @param names by number
  */

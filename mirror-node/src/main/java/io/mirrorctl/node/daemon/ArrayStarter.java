@@ -235,7 +235,7 @@ final class ArrayStarter {
    *
    * @throws IOException if they do, or it was a spare, saying why it cannot be read
    */
-  NodeRequest.Assemble now(Comeback wanted) throws IOException {
+  NodeRequest.Assemble now(Reassembly wanted) throws IOException {
     List<String> there = new ArrayList<>();
     Set<UUID> seen = new HashSet<>();
     IOException missed = null;

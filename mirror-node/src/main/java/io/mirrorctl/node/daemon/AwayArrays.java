@@ -28,7 +28,7 @@ final class AwayArrays {
   private final ArrayStarter starter;
   private final Door door;
   private final Env env;
-  private final Returns returns;
+  private final ReassemblyBackoff returns;
 
   /**
    * An array that was in use.
@@ -38,7 +38,7 @@ final class AwayArrays {
    * @param sinceMillis by the environment
    */
   record Away(
-      Comeback comeback,
+      Reassembly reassembly,
       ArraySummary last,
       String reason,
       boolean shared,
@@ -46,7 +46,7 @@ final class AwayArrays {
       long sinceMillis) {
 
     String name() {
-      return comeback.request().array();
+      return reassembly.request().array();
     }
 
     String text() {
@@ -59,7 +59,7 @@ final class AwayArrays {
 
     /** The node is back, and this array is not. */
     private Away forItsDisks(String why) {
-      return new Away(comeback, last.gone(PATH_LOST), why, shared, true, sinceMillis);
+      return new Away(reassembly, last.gone(PATH_LOST), why, shared, true, sinceMillis);
     }
   }
 
@@ -82,7 +82,7 @@ final class AwayArrays {
     this.starter = starter;
     this.door = door;
     this.env = env;
-    this.returns = new Returns(this::tryReturn, env);
+    this.returns = new ReassemblyBackoff(this::tryReturn, env);
   }
 
   Optional<Away> of(String name) {
@@ -100,8 +100,8 @@ final class AwayArrays {
   }
 
   /** How they come back. */
-  List<Comeback> comebacks() {
-    return away.values().stream().map(Away::comeback).toList();
+  List<Reassembly> comebacks() {
+    return away.values().stream().map(Away::reassembly).toList();
   }
 
   /** What keeps them out of use. */
@@ -119,7 +119,7 @@ final class AwayArrays {
   /** An absence of an array that begins now, as it is now. */
   Away begin(NodeArray array, String reason, boolean pathLost) {
     return new Away(
-        Comeback.of(array),
+        Reassembly.of(array),
         ArraySummary.of(array, List.of(), Optional.empty()).gone(pathLost ? PATH_LOST : "halted"),
         reason,
         array.shared().isPresent(),
@@ -194,7 +194,7 @@ final class AwayArrays {
   private NodeRequest.Assemble now(Away gone) throws IOException {
     return starter.now(
         env.millis() - gone.sinceMillis() < SPARES_MILLIS
-            ? gone.comeback()
-            : gone.comeback().withoutSpares());
+            ? gone.reassembly()
+            : gone.reassembly().withoutSpares());
   }
 }

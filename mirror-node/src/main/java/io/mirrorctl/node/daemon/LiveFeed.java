@@ -34,7 +34,7 @@ final class LiveFeed {
   /** So long the page waits for a state; without scripts, an old one would never be corrected. */
   private static final long PAGE_MILLIS = 5_000;
 
-  private final Glance<Optional<Look>> state;
+  private final CachedAnswer<Optional<Look>> state;
   private final Env env;
 
   /**
@@ -42,7 +42,8 @@ final class LiveFeed {
    */
   LiveFeed(Supplier<LiveState> look, Env env) {
     this.state =
-        new Glance<>(Optional.empty(), () -> Optional.of(Look.at(look.get())), FRESH_MILLIS, env);
+        new CachedAnswer<>(
+            Optional.empty(), () -> Optional.of(Look.at(look.get())), FRESH_MILLIS, env);
     this.env = env;
   }
 

@@ -40,10 +40,10 @@ final class LiveView {
   private final EventFeed events;
   private final Env env;
   private final RecentRequests requests;
-  private final Glance<Cluster> cluster;
-  private final Glance<List<AwayNode>> away;
-  private final Glance<List<Waiter>> waits;
-  private final Map<NodeArray, Glance<List<DirtyMap>>> maps = new HashMap<>();
+  private final CachedAnswer<Cluster> cluster;
+  private final CachedAnswer<List<AwayNode>> away;
+  private final CachedAnswer<List<Waiter>> waits;
+  private final Map<NodeArray, CachedAnswer<List<DirtyMap>>> maps = new HashMap<>();
 
   /** What the node's own part in the cluster says. */
   private record Cluster(Optional<ClusterLook> look, List<ClusterMembers.Member> members) {}
@@ -57,14 +57,16 @@ final class LiveView {
     this.env = env;
     this.requests = new RecentRequests(env);
     this.cluster =
-        new Glance<>(new Cluster(Optional.empty(), List.of()), this::look, CLUSTER_MILLIS, env);
+        new CachedAnswer<>(
+            new Cluster(Optional.empty(), List.of()), this::look, CLUSTER_MILLIS, env);
     this.away =
-        new Glance<>(
+        new CachedAnswer<>(
             List.of(),
             () -> slots.seat().isPresent() ? slots.seat().get().away() : List.of(),
             AWAY_MILLIS,
             env);
-    this.waits = new Glance<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
+    this.waits =
+        new CachedAnswer<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
   }
 
   private Cluster look() throws IOException {
@@ -87,7 +89,7 @@ final class LiveView {
     return new LiveState(
         slots.self(),
         slots.seat().map(ClusterSeat::cluster),
-        Concerns.of(slots.self(), now, there.look(), shown, absent, nodes),
+        Problems.of(slots.self(), now, there.look(), shown, absent, nodes),
         shown,
         absent,
         nodes,
@@ -103,7 +105,7 @@ final class LiveView {
     long now = env.wallClock().millis();
     List<Shown> shown = arrays.all().stream().map(array -> shown(array, List.of())).toList();
     Cluster there = cluster.get();
-    return Concerns.of(slots.self(), now, there.look(), shown, absent(), nodes(there, now));
+    return Problems.of(slots.self(), now, there.look(), shown, absent(), nodes(there, now));
   }
 
   private Shown shown(NodeArray array, List<DirtyMap> dirty) {
@@ -126,12 +128,12 @@ final class LiveView {
             .underWay()
             .oldest()
             .map(UnderWay.Oldest::atLeastMillis)
-            .filter(millis -> millis >= Concerns.LONG_MILLIS)
+            .filter(millis -> millis >= Problems.LONG_MILLIS)
             .orElse(0L));
   }
 
-  private Glance<List<DirtyMap>> maps(NodeArray array) {
-    return new Glance<>(
+  private CachedAnswer<List<DirtyMap>> maps(NodeArray array) {
+    return new CachedAnswer<>(
         List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
   }
 

@@ -24,7 +24,7 @@ import java.util.stream.Stream;
 final class MeantArray {
   private final NodeRequest.Assemble request;
   private final Map<UUID, List<DiskSearch.Found>> named;
-  private final Surroundings around;
+  private final KnownDisks around;
   private final List<String> notices;
 
   /**
@@ -34,7 +34,7 @@ final class MeantArray {
   MeantArray(
       NodeRequest.Assemble request,
       Collection<DiskSearch.Found> named,
-      Surroundings around,
+      KnownDisks around,
       List<String> notices) {
     this.request = request;
     this.named = byArray(named);

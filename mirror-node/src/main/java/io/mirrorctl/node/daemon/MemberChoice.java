@@ -34,7 +34,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
    * @throws ArrayException if they are another array's, or what is missing needs people
    */
   static MemberChoice of(
-      NodeRequest.Assemble request, List<Sight> named, Optional<UUID> wanted, Surroundings around)
+      NodeRequest.Assemble request, List<Sight> named, Optional<UUID> wanted, KnownDisks around)
       throws ArrayException {
     List<String> notices = new ArrayList<>();
     List<Found> found = DiskSearch.members(named);
@@ -129,7 +129,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
    * alone, its superblock records that, and misses no other disk.
    */
   private static void refuseGivenUp(
-      NodeRequest.Assemble request, UUID array, List<Found> members, Surroundings around)
+      NodeRequest.Assemble request, UUID array, List<Found> members, KnownDisks around)
       throws ArrayException {
     if (isLookedInto(request) || (request.run() && request.force()) || members.isEmpty()) {
       return;
@@ -150,7 +150,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
 
   /** Refuses to start from disks alone without which another one in sight has gone on. */
   private static void refuseLeftBehind(
-      NodeRequest.Assemble request, UUID array, List<Found> members, Surroundings around)
+      NodeRequest.Assemble request, UUID array, List<Found> members, KnownDisks around)
       throws ArrayException {
     if (isLookedInto(request) || (request.run() && request.force())) {
       return;
@@ -187,7 +187,7 @@ record MemberChoice(ImmutableList<String> disks, ImmutableList<String> notices) 
    * the array, it may be any disk of the host.
    */
   private static List<Found> join(
-      UUID array, List<Found> members, boolean isWanted, Surroundings around) {
+      UUID array, List<Found> members, boolean isWanted, KnownDisks around) {
     List<Found> atHand = new ArrayList<>(members);
     Map<Boolean, List<Found>> known =
         around.known().stream()

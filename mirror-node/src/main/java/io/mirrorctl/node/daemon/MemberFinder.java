@@ -64,7 +64,7 @@ final class MemberFinder {
   }
 
   /** Looks at the disks of each kind once at most. */
-  private final class Around implements Surroundings {
+  private final class Around implements KnownDisks {
     private final NodeRequest.Assemble request;
     private final Collection<NodeArray> running;
     private final Supplier<Map<String, DiskSearch.Sight>> known = memoize(this::lookAtKnown);

@@ -19,7 +19,7 @@ record MissingDisks(
     NodeRequest.Assemble request,
     List<DiskSearch.Sight> others,
     List<DiskSearch.Found> members,
-    Surroundings around) {
+    KnownDisks around) {
 
   /**
    * Says what to do about the disks that cannot be members. Members that are only missing are the

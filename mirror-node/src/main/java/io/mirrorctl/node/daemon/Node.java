@@ -413,7 +413,7 @@ public final class Node implements Closeable {
       head.begin(seat.node(), unwanted);
       tenants.add(head);
     }
-    seat.keep(new Tenants(tenants));
+    seat.keep(new ClusterServices(tenants));
   }
 
   private void endIscsi() {

@@ -272,7 +272,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
       LOG.log(Level.WARNING, "path-lost: {0}: {1}", array.name(), reason);
       events.tell(
           NodeEvent.pathLost(env.wallClock().instant(), array.name(), why.disk(), node, reason));
-      Comeback _ = withdraw(array, reason, true);
+      Reassembly _ = withdraw(array, reason, true);
       away.tryLater(array.name());
     } finally {
       lock.unlock();
@@ -289,7 +289,8 @@ final class NodeArrays implements ClusterSeat.Tenant {
         if (ended || unwanted.getAsBoolean() || !away.has(gone)) {
           return false;
         }
-        NodeArray _ = start(gone.comeback().request(), now, Optional.of(gone.comeback().array()));
+        NodeArray _ =
+            start(gone.reassembly().request(), now, Optional.of(gone.reassembly().array()));
         return true;
       } finally {
         lock.unlock();
@@ -303,7 +304,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   }
 
   /** How those come back that are away. */
-  List<Comeback> comingBack() {
+  List<Reassembly> comingBack() {
     return away.comebacks();
   }
 
@@ -399,7 +400,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     try {
       NodeArray array = find(name);
       change.plan(array.mirror());
-      Comeback back = withdraw(array, reason, true);
+      Reassembly back = withdraw(array, reason, true);
       boolean started = false;
       try {
         NodeArray again = start(back.request(), starter.now(back), Optional.of(back.array()));
@@ -464,7 +465,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     try {
       for (NodeArray array : running.values()) {
         if (array.shared().isPresent()) {
-          Comeback _ = withdraw(array, reason, false);
+          Reassembly _ = withdraw(array, reason, false);
         }
       }
     } finally {
@@ -473,7 +474,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   }
 
   /** Puts an array out of use; returns how it comes back. */
-  private Comeback withdraw(NodeArray array, String reason, boolean pathLost) {
+  private Reassembly withdraw(NodeArray array, String reason, boolean pathLost) {
     AwayArrays.Away gone = away.begin(array, reason, pathLost);
     array.aboutToStop();
     removeExport(array.name());
@@ -489,7 +490,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     if (pathLost) { // else the node is out of its cluster
       namesakes.ifPresent(Namesakes::changed);
     }
-    return gone.comeback();
+    return gone.reassembly();
   }
 
   @Override

@@ -45,7 +45,7 @@ final class NodeMetrics {
   private final SlotNames slots;
   private final Optional<ClusterSeat> seat;
   private final Optional<NodeTargets> targets;
-  private final Glance<List<AwayNode>> away;
+  private final CachedAnswer<List<AwayNode>> away;
 
   NodeMetrics(
       NodeArrays arrays, Scans scans, SlotNames slots, Optional<NodeTargets> targets, Env env) {
@@ -55,7 +55,7 @@ final class NodeMetrics {
     this.seat = slots.seat();
     this.targets = targets;
     this.away =
-        new Glance<>(
+        new CachedAnswer<>(
             List.of(),
             () -> slots.seat().isPresent() ? slots.seat().get().away() : List.of(),
             AWAY_MILLIS,

@@ -85,7 +85,7 @@ final class PresentConfig {
         entries.add(entry(array.request(), "uuid", MdUuid.format(array.uuid()), run));
       }
     }
-    for (Comeback gone : arrays.comingBack()) {
+    for (Reassembly gone : arrays.comingBack()) {
       NodeRequest.Assemble request = gone.request();
       cover(request.disks(), places);
       boolean run = isRun(Optional.ofNullable(configured.get(request.array())));

@@ -51,19 +51,19 @@ class ProxySimulationTest {
     return List.of(
         bug(
             "the master does not count how old the other head's word is",
-            "ha/GuestCommands",
+            "ha/ReceivedCommands",
             "long since = link.nanosSince(ping);",
             "long since = 0;",
             7),
         bug(
             "the other head does not wait until the master cannot begin any more",
-            "ha/Errands",
+            "ha/ForwardedCommands",
             "long left = until - env.ticker().read(); left > 0;",
             "long left = 0; left > 0;",
             97),
         bug(
             "the master begins what has waited for too long",
-            "ha/GuestCommands",
+            "ha/ReceivedCommands",
             "(begun || mayWaitFor() > 0)",
             "(begun || countsFor() > 0)",
             1));

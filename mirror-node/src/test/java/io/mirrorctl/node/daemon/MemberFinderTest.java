@@ -246,7 +246,7 @@ class MemberFinderTest {
   }
 
   /** All disks of a search are known, and no more than that. */
-  private record Known(List<DiskSearch.Found> known) implements Surroundings {
+  private record Known(List<DiskSearch.Found> known) implements KnownDisks {
     @Override
     public List<String> unusable(UUID array) {
       return List.of();

@@ -46,7 +46,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: safe from any thread.
  */
-final class Errands {
+final class ForwardedCommands {
   /** More wait here for their turn; each lends the other head up to one buffer. */
   private static final int MOST = 128;
 
@@ -92,7 +92,7 @@ final class Errands {
    * @param known sessions that have sent commands over an earlier connection; gets those of this
    *     one
    */
-  Errands(LinkSession link, Set<NexusSession> known, Env env) {
+  ForwardedCommands(LinkSession link, Set<NexusSession> known, Env env) {
     this.link = link;
     this.known = known;
     this.env = env;
@@ -300,12 +300,12 @@ final class Errands {
 
     private ByteBuffer command(Place memory) {
       ByteBuffer command =
-          ByteBuffer.allocate(GuestCommands.COMMAND_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+          ByteBuffer.allocate(ReceivedCommands.COMMAND_BYTES).order(ByteOrder.LITTLE_ENDIAN);
       command.putLong(session);
       ProxyWord.put(command, errand.unit());
       byte[] cdb = errand.cdb();
-      command.putInt(cdb.length).put(Arrays.copyOf(cdb, GuestCommands.LONGEST_CDB));
-      command.putInt(room == null ? GuestCommands.SENDS : GuestCommands.RECEIVES);
+      command.putInt(cdb.length).put(Arrays.copyOf(cdb, ReceivedCommands.LONGEST_CDB));
+      command.putInt(room == null ? ReceivedCommands.SENDS : ReceivedCommands.RECEIVES);
       memory.write(command);
       putCounts(command);
       command.putInt(errand.isVisit() ? 1 : 0).putLong(errand.version());

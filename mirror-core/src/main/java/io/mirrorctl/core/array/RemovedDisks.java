@@ -10,7 +10,7 @@ import java.util.UUID;
  * Disks that the array has let go of while something that was sent to them was still out: it could
  * land on them after they have come back, so they do not come back before. Threading: any thread.
  */
-final class Departed {
+final class RemovedDisks {
   private final List<Member> members = new ArrayList<>();
 
   synchronized void add(Member member) {

@@ -20,8 +20,8 @@ import org.slf4j.LoggerFactory;
  *
  * <p>Threading: the loop; the lockspaces' questions may come from anywhere.
  */
-final class Seat implements Standing {
-  private static final Logger LOG = LoggerFactory.getLogger(Seat.class);
+final class ViewMembership implements Standing {
+  private static final Logger LOG = LoggerFactory.getLogger(ViewMembership.class);
 
   private final ClusterMember member;
   private final MemberSettings settings;
@@ -48,7 +48,7 @@ final class Seat implements Standing {
 
   private record Owed(long since, Optional<Stage> passed) {}
 
-  Seat(ClusterMember member, Joining.Entered entered) {
+  ViewMembership(ClusterMember member, Joining.Entered entered) {
     this.member = member;
     settings = member.settings();
     loop = member.loop();

@@ -12,14 +12,14 @@ import java.util.Optional;
 import java.util.stream.Collectors;
 
 /** What is wrong with a node, its arrays and its cluster, in sentences for the person on call. */
-final class Concerns {
+final class Problems {
   /** Only then a request that has no answer is one. */
   static final long LONG_MILLIS = 5_000;
 
   private final long now;
   private final List<Concern> found = new ArrayList<>();
 
-  private Concerns(long now) {
+  private Problems(long now) {
     this.now = now;
   }
 
@@ -36,7 +36,7 @@ final class Concerns {
       List<Shown> arrays,
       List<LiveState.Absent> absent,
       List<Peer> nodes) {
-    var concerns = new Concerns(now);
+    var concerns = new Problems(now);
     cluster.ifPresent(look -> concerns.addCluster(self, look));
     absent.stream()
         .filter(array -> !array.state().equals("halted")) // the node's concern covers it

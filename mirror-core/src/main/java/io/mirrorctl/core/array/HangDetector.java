@@ -27,7 +27,7 @@ import java.util.function.Predicate;
  * <p>Threading: any thread, without a lock, as each request to a disk comes by here; one at a time
  * lets time pass.
  */
-final class Pulse {
+final class HangDetector {
   static final int OVERTAKEN = 4;
 
   /** Of a time that begins at the next step. */

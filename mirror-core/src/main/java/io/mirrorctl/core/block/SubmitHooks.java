@@ -4,7 +4,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** The callbacks that devices want run when a batch is submitted: see {@link Batch#onSubmit}. */
-final class Departures {
+final class SubmitHooks {
   private final List<Runnable> all = new ArrayList<>();
 
   void add(Runnable begin) {

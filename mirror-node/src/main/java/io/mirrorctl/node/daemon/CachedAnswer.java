@@ -16,8 +16,8 @@ import java.util.concurrent.TimeoutException;
  *
  * <p>Threading: any thread.
  */
-final class Glance<T> {
-  private static final System.Logger LOG = System.getLogger(Glance.class.getName());
+final class CachedAnswer<T> {
+  private static final System.Logger LOG = System.getLogger(CachedAnswer.class.getName());
   private static final long PATIENCE_MILLIS = 500;
 
   private final Look<T> look;
@@ -42,7 +42,7 @@ final class Glance<T> {
    * @param first the answer until there is one
    * @param freshMillis for so long an answer is good enough
    */
-  Glance(T first, Look<T> look, long freshMillis, Env env) {
+  CachedAnswer(T first, Look<T> look, long freshMillis, Env env) {
     this.last = first;
     this.look = look;
     this.freshMillis = freshMillis;

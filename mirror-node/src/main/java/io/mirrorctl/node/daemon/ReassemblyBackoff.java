@@ -14,7 +14,7 @@ import java.util.function.Predicate;
  *
  * <p>Threading: any thread; attempts are made on threads of the environment.
  */
-final class Returns {
+final class ReassemblyBackoff {
   private static final long FIRST_PAUSE_MILLIS = 1_000;
   private static final long LONGEST_PAUSE_MILLIS = 30_000;
 
@@ -31,7 +31,7 @@ final class Returns {
   /**
    * @param attempt makes one, and says whether no other is needed
    */
-  Returns(Predicate<String> attempt, Env env) {
+  ReassemblyBackoff(Predicate<String> attempt, Env env) {
     this.attempt = attempt;
     this.env = env;
   }

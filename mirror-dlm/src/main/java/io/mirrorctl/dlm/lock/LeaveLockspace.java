@@ -9,14 +9,14 @@ import java.util.Map;
 import java.util.Optional;
 
 /** Gives up all locks of a member that leaves, some at a time. */
-final class Departure {
+final class LeaveLockspace {
   private static final int BATCH = 32;
 
   private final LockspaceMember member;
   private final List<HeldLock> locks;
   private final Runnable done;
 
-  Departure(LockspaceMember member, List<HeldLock> locks, Runnable done) {
+  LeaveLockspace(LockspaceMember member, List<HeldLock> locks, Runnable done) {
     this.member = member;
     this.locks = locks.stream().filter(lock -> lock.record().wasRead()).toList();
     this.done = done;

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /** A node's use of the token, from the wish for it until it is let go. */
-sealed interface Turn permits Turn.Single, Turn.Inspection, OpenTransaction {
+sealed interface SendRequest permits SendRequest.Single, SendRequest.Inspection, OpenTransaction {
 
   /** It will not be. */
   void notBegun(String reason);
@@ -12,7 +12,8 @@ sealed interface Turn permits Turn.Single, Turn.Inspection, OpenTransaction {
   void lost(String reason);
 
   /** One message. */
-  record Single(ClusterMessage message, CompletableFuture<Delivery> delivery) implements Turn {
+  record Single(ClusterMessage message, CompletableFuture<Delivery> delivery)
+      implements SendRequest {
     @Override
     public void notBegun(String reason) {
       delivery.complete(new Delivery.NotSent(reason));
@@ -25,7 +26,7 @@ sealed interface Turn permits Turn.Single, Turn.Inspection, OpenTransaction {
   }
 
   /** None: a look whether a sender that died has left a message half-way. */
-  record Inspection() implements Turn {
+  record Inspection() implements SendRequest {
     @Override
     public void notBegun(String reason) {}
 

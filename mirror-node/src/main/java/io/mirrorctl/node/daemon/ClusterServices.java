@@ -9,7 +9,7 @@ import java.util.List;
  *
  * <p>Threading: as {@link ClusterSeat.Tenant} says.
  */
-record Tenants(List<ClusterSeat.Tenant> all) implements ClusterSeat.Tenant {
+record ClusterServices(List<ClusterSeat.Tenant> all) implements ClusterSeat.Tenant {
   @Override
   public void halted(String reason) {
     all.reversed().forEach(tenant -> tenant.halted(reason));

@@ -18,14 +18,14 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /** What the holder of the token does to bring one message to all and their answers back. */
-final class Rounds {
+final class MessageDelivery {
   private final ChannelState state;
   private final MessageExchange exchange;
   private final Watchdog watchdog;
   private final Set<Integer> refusers = new TreeSet<>();
   private Optional<Runnable> whenGone = Optional.empty();
 
-  Rounds(ChannelState state, MessageExchange exchange, Watchdog watchdog) {
+  MessageDelivery(ChannelState state, MessageExchange exchange, Watchdog watchdog) {
     this.state = state;
     this.exchange = exchange;
     this.watchdog = watchdog;

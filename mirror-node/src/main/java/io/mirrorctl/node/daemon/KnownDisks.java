@@ -8,7 +8,7 @@ import java.util.UUID;
  * What a node knows beside the disks that an array was asked for with; asked only where those are
  * not simply the array.
  */
-interface Surroundings {
+interface KnownDisks {
   /** Members on all disks that the node was given, or had in use. */
   List<DiskSearch.Found> known();
 

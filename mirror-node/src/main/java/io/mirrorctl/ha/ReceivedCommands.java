@@ -44,8 +44,8 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: {@link #received} is for the thread that reads. Commands that come together begin
  * together, on another one; those that have to wait have one of their own.
  */
-final class GuestCommands {
-  private static final System.Logger LOG = System.getLogger(GuestCommands.class.getName());
+final class ReceivedCommands {
+  private static final System.Logger LOG = System.getLogger(ReceivedCommands.class.getName());
 
   static final int LONGEST_CDB = 16;
 
@@ -86,7 +86,7 @@ final class GuestCommands {
   /**
    * @param targets of this head, by name
    */
-  GuestCommands(LinkSession link, Function<String, Optional<ScsiTarget>> targets, Env env) {
+  ReceivedCommands(LinkSession link, Function<String, Optional<ScsiTarget>> targets, Env env) {
     this.link = link;
     this.targets = targets;
     this.env = env;

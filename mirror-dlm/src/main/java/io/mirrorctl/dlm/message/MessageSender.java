@@ -20,14 +20,14 @@ import java.util.function.Consumer;
  * the token. Otherwise the node looks first whether {@code message} holds one that not all have
  * answered, and sees that through before anything else: see docs/protocols/messages.md.
  */
-final class Sending {
+final class MessageSender {
   private final ChannelState state;
   private final MessageExchange exchange;
   private final Receiving receiving;
-  private final Rounds rounds;
+  private final MessageDelivery rounds;
   private final Runnable onChange;
-  private final Deque<Turn> queue = new ArrayDeque<>();
-  private Optional<Turn> current = Optional.empty();
+  private final Deque<SendRequest> queue = new ArrayDeque<>();
+  private Optional<SendRequest> current = Optional.empty();
 
   /** Asked for with the message, so that the commit of the token may be that of the message. */
   private boolean asksForAll;
@@ -45,7 +45,7 @@ final class Sending {
   private boolean closing;
   private Optional<Runnable> whenArmed = Optional.empty();
 
-  Sending(
+  MessageSender(
       ChannelState state,
       MessageExchange exchange,
       Receiving receiving,
@@ -55,7 +55,7 @@ final class Sending {
     this.exchange = exchange;
     this.receiving = receiving;
     this.onChange = onChange;
-    rounds = new Rounds(state, exchange, watchdog);
+    rounds = new MessageDelivery(state, exchange, watchdog);
     state.onEnd(this::lost);
   }
 
@@ -76,12 +76,12 @@ final class Sending {
     return token.interrupted();
   }
 
-  void settled(Turn by) {
+  void settled(SendRequest by) {
     Invariant.check(current.equals(Optional.of(by)) && holds, "settled without the token");
     token = new TokenBlock(token.sequence(), false);
   }
 
-  void add(Turn turn) {
+  void add(SendRequest turn) {
     if (state.end().isPresent()) {
       turn.notBegun(state.end().get());
     } else if (closing) {
@@ -93,7 +93,7 @@ final class Sending {
   }
 
   /** Takes a turn back if its message cannot have been seen. */
-  void cancel(Turn turn) {
+  void cancel(SendRequest turn) {
     if (queue.remove(turn)) {
       turn.notBegun("cancelled");
     } else if (asks && current.equals(Optional.of(turn))) {
@@ -140,14 +140,14 @@ final class Sending {
       return;
     }
     if (queue.isEmpty() && joined && !state.verified()) {
-      queue.add(new Turn.Inspection());
+      queue.add(new SendRequest.Inspection());
     }
     current = Optional.ofNullable(queue.poll());
     current.ifPresent(turn -> {
       cancelled = false;
       if (turn instanceof OpenTransaction transaction && transaction.joining()) {
         join();
-      } else if (turn instanceof Turn.Single(var message, _)
+      } else if (turn instanceof SendRequest.Single(var message, _)
           && state.verified()
           && receiving.isArmed()
           && !receiving.isWanted()) {
@@ -324,9 +324,9 @@ final class Sending {
 
   private void begin(boolean exclusive) {
     switch (current.orElseThrow()) {
-      case Turn.Single(var message, _) when !cancelled ->
+      case SendRequest.Single(var message, _) when !cancelled ->
           rounds.publish(message, exclusive, this::answered);
-      case Turn.Single _, Turn.Inspection _ -> rest(exclusive, this::release);
+      case SendRequest.Single _, SendRequest.Inspection _ -> rest(exclusive, this::release);
       case OpenTransaction transaction -> {
         if (cancelled) {
           rest(exclusive, this::release);
@@ -347,7 +347,7 @@ final class Sending {
 
   /** The message of a single turn has its answers. */
   private void answered(Delivery delivery) {
-    if (current.orElseThrow() instanceof Turn.Single(var message, var told)) {
+    if (current.orElseThrow() instanceof SendRequest.Single(var message, var told)) {
       endTurn(message, () -> told.complete(delivery));
     }
   }
@@ -408,7 +408,7 @@ final class Sending {
 
   /** The turn is over; an outcome that was already reported stands. */
   private void drop(String reason) {
-    Turn over = current.orElseThrow();
+    SendRequest over = current.orElseThrow();
     current = Optional.empty();
     over.notBegun(reason);
     onChange.run();

@@ -7,16 +7,16 @@ import io.mirrorctl.core.env.Env;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-class GlanceTest {
+class CachedAnswerTest {
   @Test
   void anOldAnswerIsNotPassedOffAsFresh() {
     var answer = new CompletableFuture<String>();
-    var glance = new Glance<>("old", answer::join, 0, Env.system());
+    var cached = new CachedAnswer<>("old", answer::join, 0, Env.system());
 
-    assertThat(glance.fresh(1)).isEmpty();
-    assertThat(glance.get()).isEqualTo("old");
+    assertThat(cached.fresh(1)).isEmpty();
+    assertThat(cached.get()).isEqualTo("old");
 
     answer.complete("new");
-    assertThat(glance.fresh(GiveUp.AFTER.toMillis())).contains("new");
+    assertThat(cached.fresh(GiveUp.AFTER.toMillis())).contains("new");
   }
 }

@@ -21,7 +21,7 @@ import java.util.TreeMap;
  * @param tenures the arrays in which a node has a slot, or left one that waits for a takeover
  * @param now calendar time in milliseconds
  */
-record Vacancies(
+record NodeNumberReuse(
     NodeNumbers known, Roll roll, Map<Integer, Set<String>> tenures, LastSeen seen, long now) {
 
   /** A node that was present so recently may just be restarting. */

@@ -20,16 +20,16 @@ import java.util.UUID;
  * @param array its UUID
  * @param spares disks that no superblock asks for, so that they are waited for
  */
-record Comeback(NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
+record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
 
   /** That of an array as it is now. */
-  static Comeback of(NodeArray array) {
+  static Reassembly of(NodeArray array) {
     NodeRequest.Assemble first = array.request();
     ArrayStatus status = array.status();
     Set<String> disks = new LinkedHashSet<>(); // by the names they have now, if there are several
     status.members().forEach(member -> disks.add(member.disk()));
     first.disks().stream().filter(disk -> !array.hasLost(disk)).forEach(disks::add);
-    return new Comeback(
+    return new Reassembly(
         new NodeRequest.Assemble(
             first.array(), new ArrayList<>(disks), false, false, false, first.coherent()),
         status.uuid(),
@@ -40,8 +40,8 @@ record Comeback(NodeRequest.Assemble request, UUID array, ImmutableSet<String> s
   }
 
   /** The same without waiting for spares: they may be gone for good, and can be added again. */
-  Comeback withoutSpares() {
-    return new Comeback(request, array, ImmutableSet.of());
+  Reassembly withoutSpares() {
+    return new Reassembly(request, array, ImmutableSet.of());
   }
 
   /** The request, with some of its disks. */

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-class ConcernsTest {
+class ProblemsTest {
   private static final long NOW = 1_800_000_000_000L;
 
   /** An array with disks /0, /1 and so on in these states. */
@@ -43,7 +43,7 @@ class ConcernsTest {
   }
 
   private static List<Concern> of(Shown array, Peer... nodes) {
-    return Concerns.of("n1", NOW, Optional.empty(), List.of(array), List.of(), List.of(nodes));
+    return Problems.of("n1", NOW, Optional.empty(), List.of(array), List.of(), List.of(nodes));
   }
 
   private static Peer node(String state) {
@@ -94,7 +94,7 @@ class ConcernsTest {
             Optional.empty());
 
     assertThat(
-            Concerns.of(
+            Problems.of(
                 "n1",
                 NOW,
                 Optional.of(out),
