@@ -149,6 +149,7 @@ class LateWritesTest {
       ClusterRig.Node third = rig.node(3);
       assertThat(third.array().slot()).isEqualTo(1);
       third.write(9L * CHUNK, 9, 4096);
+      third.array().array().clearIdleBits(); // else that changes the page while it is compared
       assertThat(page(rig, 0)).isEqualTo(page(rig, 1));
       arrive(held, second, 0);
       write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
