@@ -21,6 +21,8 @@ import java.util.UUID;
  *       node copies first, as it fills a disk or takes over a slot
  *   <li>late superblocks that the node learns of when all others have left: they may undo a change
  *       that was made in between
+ *   <li>a late bitmap page in a slot that another node has by now, if that node checks the disk
+ *       first. The page makes it look like an old snapshot, so it is failed and has to be re-added
  *   <li>a late write to a place of the redo area. Its data go over newer ones if the next node in
  *       that slot dies before its first atomic write.
  * </ul>

@@ -7,10 +7,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.LateRange;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.Arrays;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -156,7 +158,13 @@ class LateWritesTest {
       assertThat(page(rig, 0)).isNotEqualTo(page(rig, 1));
 
       ClusterRig.Node again = rig.node(2);
-      assertThat(page(rig, 0)).isEqualTo(page(rig, 1));
+      if (!Arrays.equals(page(rig, 0), page(rig, 1))) { // the slot's node checked the disk first
+        await().until(() -> third.states().contains("faulty"));
+        MemberStatus failed = third.status().members().getFirst();
+        assertThat(failed.state().toString()).contains("an older state of itself");
+        third.array().array().members().reAdd(failed.disk());
+        await().until(() -> Arrays.equals(page(rig, 0), page(rig, 1)));
+      }
       again.awaitQuiet();
       assertThat(rig.onMembers(0, 4096)).isEqualTo(first.read(0, 4096));
       assertThat(third.halts()).isEmpty();
