@@ -99,7 +99,7 @@ class CachingTest {
 
   private static String flush(Guest by) {
     byte[] cdb = HexFormat.of().parseHex(FLUSH.replace(" ", ""));
-    ScsiCommand flush = by.take(Initiator.shape(512).identity(), cdb);
+    ScsiCommand flush = by.take(Initiator.shape(512).identity(), cdb, 0);
     return Initiator.outcome(requireNonNull(flush.execute(null, Initiator.PATIENT)));
   }
 
