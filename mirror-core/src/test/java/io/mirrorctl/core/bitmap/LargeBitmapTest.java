@@ -50,11 +50,14 @@ class LargeBitmapTest {
     return bitmap;
   }
 
+  /** The serial collector leaves some dead objects in place, except in every fourth run. */
   private static long heapBytes() {
-    for (int i = 0; i < 3; i++) {
+    long least = Long.MAX_VALUE;
+    for (int i = 0; i < 4; i++) {
       System.gc();
+      least = Math.min(least, ManagementFactory.getMemoryMXBean().getHeapMemoryUsage().getUsed());
     }
-    return ManagementFactory.getMemoryMXBean().getHeapMemoryUsage().getUsed();
+    return least;
   }
 
   @Test
