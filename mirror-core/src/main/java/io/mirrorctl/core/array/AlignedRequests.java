@@ -38,7 +38,7 @@ final class AlignedRequests {
       read(offset, into, false);
       return;
     }
-    try (var _ = ranges.acquire(SectorRange.coveringBytes(offset, into.remaining()))) {
+    try (var _ = ranges.acquire(blocks(offset, into.remaining()))) {
       read(offset, into, true);
     }
   }
@@ -107,7 +107,7 @@ final class AlignedRequests {
   }
 
   /** All sectors that it touches, however large they are when the range is there. */
-  private static SectorRange blocks(long offset, long length) {
+  static SectorRange blocks(long offset, long length) {
     long start = blockDown(offset);
     return SectorRange.coveringBytes(start, blockUp(offset + length) - start);
   }

@@ -13,6 +13,8 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.ForeignData;
@@ -22,6 +24,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockErasure;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
@@ -56,6 +59,7 @@ public final class ArrayCreation {
    *     being failed; others have such a log anyway, as with mdadm
    * @param logicalBlockSize bytes of the least request that the array takes, for Linux 6.19 or
    *     later to know too: a power of two from 512 to 4096, or 0 for what the disks have
+   * @param checksums which reads are verified; empty for an array without checksums
    */
   public record Request(
       String setName,
@@ -71,7 +75,62 @@ public final class ArrayCreation {
       boolean assumeClean,
       boolean force,
       boolean badBlockLog,
-      int logicalBlockSize) {
+      int logicalBlockSize,
+      Optional<Checksums.Verify> checksums) {
+
+    /** Without checksums. */
+    public Request(
+        String setName,
+        List<? extends BlockDevice> members,
+        ImmutableSortedSet<Integer> vacant,
+        List<? extends BlockDevice> spares,
+        List<? extends BlockDevice> writeMostly,
+        BitmapKind bitmap,
+        int slots,
+        String clusterName,
+        long chunkBytes,
+        long sizeSectors,
+        boolean assumeClean,
+        boolean force,
+        boolean badBlockLog,
+        int logicalBlockSize) {
+      this(
+          setName,
+          members,
+          vacant,
+          spares,
+          writeMostly,
+          bitmap,
+          slots,
+          clusterName,
+          chunkBytes,
+          sizeSectors,
+          assumeClean,
+          force,
+          badBlockLog,
+          logicalBlockSize,
+          Optional.empty());
+    }
+
+    /** The same with checksums, for which the array leaves a thousandth of each disk free. */
+    public Request withChecksums(Checksums.Verify reads) {
+      return new Request(
+          setName,
+          members,
+          vacant,
+          spares,
+          writeMostly,
+          bitmap,
+          slots,
+          clusterName,
+          chunkBytes,
+          sizeSectors,
+          assumeClean,
+          force,
+          badBlockLog,
+          logicalBlockSize,
+          Optional.of(reads));
+    }
 
     /** Of members and vacant roles. */
     public int raidDisks() {
@@ -163,6 +222,9 @@ public final class ArrayCreation {
     long smallest = disks.stream().mapToLong(ArrayCreation::sectors).min().orElseThrow();
     BlockDevice smallestDisk = smallestOf(disks, smallest);
     MemberLayout layout = layout(request, smallest, request.sizeSectors(), smallestDisk);
+    if (request.checksums().isPresent()) {
+      layout = layout(request, smallest, sizeBesideChecksums(request, layout), smallestDisk);
+    }
     long unit = Math.max(unitSectors(disks), request.logicalBlockSize() / SectorRange.SECTOR_BYTES);
     if (layout.size() % unit != 0) {
       layout = layout(request, smallest, layout.size() / unit * unit, smallestDisk);
@@ -172,6 +234,29 @@ public final class ArrayCreation {
       layouts.add(required(layout.on(sectors(disk)), disk));
     }
     return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), env);
+  }
+
+  /** Sectors of an array that leaves room for its checksums on a member with this layout. */
+  private static long sizeBesideChecksums(Request request, MemberLayout layout)
+      throws ArrayException {
+    if (request.bitmap() == BitmapKind.NONE) {
+      throw ArrayException.failed("checksums need a write-intent bitmap; leave out --bitmap none");
+    }
+    if (request.bitmap() == BitmapKind.CLUSTERED
+        && request.checksums().equals(Optional.of(Checksums.Verify.ALL))) {
+      throw ArrayException.failed(
+          "reads of a clustered array are not verified; leave out --verify-reads");
+    }
+    long most =
+        ChecksumArea.largestArray(
+            layout.dataSize() * SectorRange.SECTOR_BYTES, layout.slots(), ChecksumArea.MOST_VALUES);
+    long wanted = request.sizeSectors() == 0 ? most : layout.size() * SectorRange.SECTOR_BYTES;
+    if (wanted > most || wanted < ChecksumArea.BLOCK_BYTES) {
+      throw ArrayException.failed(
+          "with checksums the array needs 4K at least, and the disks have room for %dK; change --size, or take larger disks"
+              .formatted(most >> 10));
+    }
+    return wanted / SectorRange.SECTOR_BYTES;
   }
 
   /** Refuses logical blocks that are smaller than a disk's sectors: Linux would enlarge them. */
@@ -324,7 +409,24 @@ public final class ArrayCreation {
           BadBlockLog.EMPTY.encode(0, layout.bblogSize()),
           WriteOption.NONE);
     }
+    if (request.checksums().isPresent()) {
+      writeChecksumLabel(disk, layout, request.checksums().get());
+    }
     disk.flush();
+  }
+
+  /** That is all: without valid marks, all pages count as marked. */
+  private void writeChecksumLabel(BlockDevice disk, MemberLayout layout, Checksums.Verify reads)
+      throws IOException {
+    long bytes = layout.size() * SectorRange.SECTOR_BYTES;
+    var area = new ChecksumArea(bytes, layout.slots(), ChecksumArea.MOST_VALUES);
+    ByteBuffer label = ByteBuffer.allocate(ChecksumArea.BLOCK_BYTES);
+    ChecksumCodec.encodeLabel(
+        label, setUuid, new ChecksumCodec.Label(area, reads == Checksums.Verify.ALL));
+    disk.write(
+        layout.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelAt(bytes),
+        label,
+        WriteOption.NONE);
   }
 
   private BitmapHeader header(MemberLayout layout) {
@@ -349,6 +451,7 @@ public final class ArrayCreation {
             .setName(request.setName())
             .ctime(now)
             .utime(now)
+            .keepsChecksums(request.checksums().isPresent())
             .level(1)
             .size(layout.size())
             .raidDisks(request.raidDisks())

@@ -38,6 +38,7 @@ final class ArrayData {
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ReadRepair repair;
+  private final ChecksumRequests checksums;
   private final ReaderChoice readers;
   private final Supplier<WriteIntentBitmap> bitmap;
   private final LargestSector unit;
@@ -49,12 +50,13 @@ final class ArrayData {
   /** Bytes that clients have of the array, if that is not all; see {@link AtomicWrites}. */
   private volatile long clientBytes = Long.MAX_VALUE;
 
-  ArrayData(ArrayParts parts, ReadRepair repair) {
+  ArrayData(ArrayParts parts, ReadRepair repair, ChecksumRequests checksums) {
     this.members = parts.members();
     this.gate = parts.gate();
     this.ranges = parts.ranges();
     this.writes = parts.writes();
     this.repair = repair;
+    this.checksums = checksums;
     this.readers = new ReaderChoice(parts);
     this.bitmap = parts.bitmap();
     this.unit = parts.unit();
@@ -88,6 +90,10 @@ final class ArrayData {
 
   ReadRepair repair() {
     return repair;
+  }
+
+  ChecksumRequests checksums() {
+    return checksums;
   }
 
   long requests() {
@@ -158,11 +164,18 @@ final class ArrayData {
   }
 
   /**
-   * Reads from the members that {@link ReaderChoice} names, or with the help of others.
+   * Reads from the members that {@link ReaderChoice} names, or with the help of others, and
+   * verifies what it has read.
    *
    * @param rangeHeld the caller has the range already
    */
   void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+    ByteBuffer all = into.duplicate();
+    readParts(offset, into, rangeHeld);
+    checksums.verify(offset, all, rangeHeld);
+  }
+
+  private void readParts(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     long at = offset;
     int end = into.limit();
     boolean raced = false;
@@ -297,7 +310,12 @@ final class ArrayData {
   /** The same for a caller that has the range already. */
   void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
-    change(offset, from.remaining(), durability, new WriteToMember(offset, from, durable));
+    change(
+        offset,
+        from.remaining(),
+        durability,
+        checksums.writing(offset, from),
+        new WriteToMember(offset, from, durable));
   }
 
   /**
@@ -313,6 +331,7 @@ final class ArrayData {
     change(
         insideArray(offset, from.remaining(), wholeBytes()),
         durable ? MemberWrite.Durable.ITSELF : MemberWrite.Durable.NOTHING,
+        checksums.writing(offset, from),
         new WriteToMember(offset, from, durable));
   }
 
@@ -324,7 +343,7 @@ final class ArrayData {
         PIECE_BYTES,
         (at, piece) -> {
           try (var _ = ranges.acquire(SectorRange.coveringBytes(at, piece))) {
-            change(at, piece, options, leg -> leg.member().writeZeroes(at, piece, options));
+            zero(at, piece, options, leg -> leg.member().writeZeroes(at, piece, options));
           }
         });
   }
@@ -337,7 +356,7 @@ final class ArrayData {
         PIECE_BYTES,
         (at, piece) -> {
           try (var _ = ranges.acquire(SectorRange.coveringBytes(at, piece))) {
-            change(at, piece, durability, leg -> leg.member().discard(at, piece, durability));
+            zero(at, piece, durability, leg -> leg.member().discard(at, piece, durability));
           }
         });
   }
@@ -373,9 +392,19 @@ final class ArrayData {
     }
   }
 
+  private void zero(long offset, long length, Set<WriteOption> options, Legs.LegOperation operation)
+      throws IOException {
+    Runnable note = checksums.zeroing(SectorRange.coveringBytes(offset, length));
+    change(offset, length, options, note, operation);
+  }
+
   /** The range is held by the caller. */
   private void change(
-      long offset, long length, Set<WriteOption> options, Legs.LegOperation operation)
+      long offset,
+      long length,
+      Set<WriteOption> options,
+      Runnable note,
+      Legs.LegOperation operation)
       throws IOException {
     checkNotStopping();
     change(
@@ -383,17 +412,19 @@ final class ArrayData {
         options.contains(WriteOption.DURABLE)
             ? MemberWrite.Durable.ITSELF
             : MemberWrite.Durable.NOTHING,
+        note,
         operation);
   }
 
-  private void change(SectorRange range, MemberWrite.Durable durable, Legs.LegOperation operation)
+  private void change(
+      SectorRange range, MemberWrite.Durable durable, Runnable note, Legs.LegOperation operation)
       throws IOException {
-    CountedWrite write = CountedWrite.start(range, bitmap.get(), account);
+    CountedWrite write = CountedWrite.start(range, note, bitmap.get(), account);
     try {
       ClientLease.check();
       writes.write(write.range(), durable, () -> write.end(false), operation).toAcknowledge();
       recordMended();
-      write.end(true);
+      write.done();
     } catch (ClientLease.OverException e) {
       write.end(true);
       throw e;
@@ -408,12 +439,17 @@ final class ArrayData {
   }
 
   /** A write in whose range the caller has, to be counted; empty if it must not begin. */
-  Optional<CountedWrite> toCount(long offset, long length) {
+  Optional<CountedWrite> toCount(long offset, ByteBuffer from) {
+    int length = from.remaining();
     try {
       return refusing || !isAligned(offset, length)
           ? Optional.empty()
           : Optional.of(
-              new CountedWrite(insideArray(offset, length, sizeBytes()), bitmap.get(), account));
+              new CountedWrite(
+                  insideArray(offset, length, sizeBytes()),
+                  checksums.writing(offset, from),
+                  bitmap.get(),
+                  account));
     } catch (DeviceException e) {
       return Optional.empty(); // an ordinary write says the same
     }

@@ -42,6 +42,25 @@ public sealed interface ArrayEvent {
    */
   record OtherDisk(String disk, String found) implements ArrayEvent {}
 
+  /** A disk did not match a checksum, and was rewritten from one that does. */
+  record WrongDataCorrected(String disk, SectorRange range) implements ArrayEvent {}
+
+  /** The disks differ, and none matches its checksum; clients get an error there. */
+  record WrongData(SectorRange range) implements ArrayEvent {}
+
+  /**
+   * No disk matches its checksum, and no disk contradicts another: the data or the checksum is
+   * wrong. Clients get the data.
+   */
+  record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
+
+  /**
+   * The checksums that the array had do not count any more.
+   *
+   * @param reason why, and whether they are made anew; for people
+   */
+  record ChecksumsVoid(String reason) implements ArrayEvent {}
+
   /** Copying or checking began. */
   record SyncStarted(String action) implements ArrayEvent {}
 

@@ -17,6 +17,7 @@ import java.util.UUID;
  * @param chunkBytes what one bit of the bitmap stands for; 0 without one
  * @param sizeBytes of the array
  * @param keepsRedo whether its end is taken for atomic writes, which every node has to know
+ * @param keepsChecksums whether it has checksums, which every node has to keep
  */
 public record ArrayIdentity(
     UUID uuid,
@@ -25,7 +26,20 @@ public record ArrayIdentity(
     int unit,
     long chunkBytes,
     long sizeBytes,
-    boolean keepsRedo) {
+    boolean keepsRedo,
+    boolean keepsChecksums) {
+
+  /** Of an array without checksums. */
+  public ArrayIdentity(
+      UUID uuid,
+      BitmapKind kind,
+      int slots,
+      int unit,
+      long chunkBytes,
+      long sizeBytes,
+      boolean keepsRedo) {
+    this(uuid, kind, slots, unit, chunkBytes, sizeBytes, keepsRedo, false);
+  }
 
   /** Reads it from the members at hand, as an assembly of them would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {

@@ -67,6 +67,7 @@ final class ArrayStop {
 
   private BitmapChange planBitmap(NextBitmap next) throws IOException {
     array.checkWritable();
+    array.checksums().checkNone();
     MemberSet set = members.current();
     if (array.bitmap().neededChunks() > 0 || set.legs().stream().anyMatch(Leg::isRecovering)) {
       throw ArrayException.failed(
@@ -83,6 +84,7 @@ final class ArrayStop {
     members.vacant().end();
     data.refuseWrites();
     array.redo().tidy();
+    array.checksums().work().stop();
     writes.flushReceivers();
     members.awaitSettled();
     array.bitmap().flushClean();

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
@@ -36,6 +37,10 @@ final class ArrayUse {
   private final BitmapDaemon daemon;
   private final TroubledMembers troubled;
   private long requests;
+
+  /** Whether clients made requests between the last two looks. */
+  private boolean isBusy;
+
   private final Optional<OwnershipClaims> claims;
   private volatile Notices notices;
   private final ReentrantLock ending = new ReentrantLock();
@@ -61,7 +66,9 @@ final class ArrayUse {
     this.uuid = assembly.identity().uuid();
     this.notices = new Notices(assembly.notices(), assembly.members());
     this.troubled = new TroubledMembers(members, array.watch(), parts.env().ticker());
-    this.daemon = new BitmapDaemon(this::look, parts.bitmap(), parts.env());
+    this.daemon =
+        new BitmapDaemon(
+            this::look, parts.bitmap(), () -> array.checksums().work().tick(isBusy), parts.env());
     this.claims = claims(parts.env());
   }
 
@@ -118,7 +125,8 @@ final class ArrayUse {
   private void look() {
     troubled.look();
     long now = array.clientRequests();
-    if (now == requests) {
+    isBusy = now != requests;
+    if (!isBusy) {
       return;
     }
     requests = now;
@@ -138,7 +146,9 @@ final class ArrayUse {
    * @throws ArrayException if somebody else has it in use
    */
   void begin(Assembly assembly) throws IOException {
+    boolean count = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
+      var _ = array.checksums().begin(array.checksums().find(count), count);
       finishAtomicWrites(assembly);
       return;
     }
@@ -148,7 +158,9 @@ final class ArrayUse {
     boolean begun = false;
     try {
       claims.ifPresent(OwnershipClaims::begin); // a disk that hangs can hold up the rest
+      Optional<ChecksumCodec.Label> label = array.checksums().find(count);
       new ArrayStart(array, parts, superblocks, assembly).run();
+      notices = notices.and(array.checksums().begin(label, count));
       finishAtomicWrites(assembly);
       daemon.start();
       begun = true;

@@ -411,7 +411,8 @@ final class Assembly {
         unit(),
         kind == BitmapKind.NONE ? 0 : header.chunksize(),
         plan.freshest().size() * SectorRange.SECTOR_BYTES,
-        plan.keepsRedo());
+        plan.keepsRedo(),
+        plan.keepsChecksums());
   }
 
   /**

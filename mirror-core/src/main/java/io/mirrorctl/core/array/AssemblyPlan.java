@@ -49,6 +49,16 @@ record AssemblyPlan(
   }
 
   /**
+   * The same for {@linkplain Superblock#keepsChecksums checksums}. Here all members have to say so:
+   * one may be an older state of itself, and making checksums anew in vain does no harm.
+   */
+  boolean keepsChecksums() {
+    return placed.stream()
+        .filter(Placed::isInSync)
+        .allMatch(place -> place.candidate().superblock().keepsChecksums());
+  }
+
+  /**
    * @param options whether the array is to start although members are missing
    * @param alone no other node has the array in use, so none writes to members that are missing
    *     here

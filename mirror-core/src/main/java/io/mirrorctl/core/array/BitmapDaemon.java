@@ -9,20 +9,26 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
-/** Looks at the disks and sweeps the bitmap every daemon_sleep seconds, until closed. */
+/**
+ * Looks at the disks, sweeps the bitmap and stores checksums every daemon_sleep seconds, until
+ * closed.
+ */
 final class BitmapDaemon implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
 
   private final Runnable look;
   private final Supplier<WriteIntentBitmap> bitmap;
+  private final ClusterPort.Work checksums;
   private final Env env;
   private final ReentrantLock sweeping = new ReentrantLock();
   private ScheduledFuture<?> ticks;
   private boolean closed;
 
-  BitmapDaemon(Runnable look, Supplier<WriteIntentBitmap> bitmap, Env env) {
+  BitmapDaemon(
+      Runnable look, Supplier<WriteIntentBitmap> bitmap, ClusterPort.Work checksums, Env env) {
     this.look = look;
     this.bitmap = bitmap;
+    this.checksums = checksums;
     this.env = env;
   }
 
@@ -39,11 +45,20 @@ final class BitmapDaemon implements AutoCloseable {
       if (!closed) {
         look.run();
         bitmap.get().sweep();
+        storeChecksums();
       }
     } catch (IOException e) {
       LOG.log(Level.WARNING, "clearing bits failed, they stay set: {0}", e.getMessage());
     } finally {
       sweeping.unlock();
+    }
+  }
+
+  private void storeChecksums() {
+    try {
+      checksums.run();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "storing checksums failed, and is tried again: {0}", e.getMessage());
     }
   }
 

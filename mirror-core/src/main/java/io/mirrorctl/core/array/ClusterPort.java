@@ -97,6 +97,21 @@ public interface ClusterPort {
    */
   default void redo(RedoUse use) throws IOException {}
 
+  /**
+   * The array gets checksums or loses them: no node can begin to use it until {@link
+   * #keepsChecksums} is called.
+   *
+   * @throws ArrayException if another node has the array in use
+   */
+  default void changesChecksums() throws IOException {}
+
+  /**
+   * From now on only nodes can begin to use the array that know whether it has checksums.
+   *
+   * @throws ArrayException if other nodes have it in use that go by something else
+   */
+  default void keepsChecksums(boolean value) throws IOException {}
+
   /** Waits until this node is the only one that copies data; released by closing. */
   Permit beginResync() throws IOException, InterruptedException;
 

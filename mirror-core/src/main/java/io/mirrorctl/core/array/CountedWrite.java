@@ -26,20 +26,27 @@ final class CountedWrite {
   private final SectorRange range;
   private final WriteIntentBitmap bits;
   private final Account account;
+  private final Runnable note;
   private boolean ended;
 
-  /** A write that is not counted yet. */
-  CountedWrite(SectorRange range, WriteIntentBitmap bits, Account account) {
+  /**
+   * A write that is not counted yet.
+   *
+   * @param note from {@link ChecksumRequests#writing}
+   */
+  CountedWrite(SectorRange range, Runnable note, WriteIntentBitmap bits, Account account) {
+    this.note = note;
     this.range = range;
     this.bits = bits;
     this.account = account;
   }
 
   /** Returns when the range's bits are durable. */
-  static CountedWrite start(SectorRange range, WriteIntentBitmap bits, Account account)
+  static CountedWrite start(
+      SectorRange range, Runnable note, WriteIntentBitmap bits, Account account)
       throws IOException {
     bits.startWrite(range);
-    return new CountedWrite(range, bits, account);
+    return new CountedWrite(range, note, bits, account);
   }
 
   /** Counts it if the range's bits are durable already. */
@@ -55,6 +62,17 @@ final class CountedWrite {
   /** Sectors of the array. */
   SectorRange range() {
     return range;
+  }
+
+  /** All members have it: notes its checksums, then counts it out. */
+  void done() {
+    boolean noted = false;
+    try {
+      note.run();
+      noted = true;
+    } finally {
+      end(noted);
+    }
   }
 
   /** Counts it out, if it was not before. */

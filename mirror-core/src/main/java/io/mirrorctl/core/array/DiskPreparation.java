@@ -126,7 +126,7 @@ final class DiskPreparation {
     } else if (sector > array.unit().bytes()) {
       checkSectorsFit(device, sector);
     }
-    long size = array.memberSet().sizeSectors();
+    long size = array.checksums().neededSectors();
     long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
     if (room < size && room > size / 2) {
       throw ArrayException.failed(
@@ -134,7 +134,7 @@ final class DiskPreparation {
               .formatted(
                   tooSmall(device, size, dataOffset, room),
                   array.name(),
-                  (room * SectorRange.SECTOR_BYTES) >> 20));
+                  (array.checksums().largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
     }
     int unit = array.unit().bytes();
     return checkRoom(device, dataOffset, size, alone ? Math.max(sector, unit) : unit);

@@ -16,7 +16,8 @@ import java.util.UUID;
  *
  * @param data sectors of the array in which its members may differ, by the UUID of the member that
  *     was written late
- * @param metadata whether a superblock or a bitmap may hold something older than was written last
+ * @param metadata whether a superblock, a bitmap or checksums may hold something older than was
+ *     written last
  * @param takenOver whether another node has taken over from the one that wrote late: what is there
  *     may lie over data that was written since
  */
@@ -41,7 +42,7 @@ public record LateEffects(
       }
       Superblock own = Candidate.read(device).superblock();
       for (SectorRange sectors : there) {
-        metadata |= sectors.start() < own.dataOffset();
+        metadata |= sectors.start() < own.dataOffset() || sectors.start() >= dataOf(own).end();
         SectorRange inData = sectors.intersection(dataOf(own));
         if (!inData.isEmpty()) {
           data.put(

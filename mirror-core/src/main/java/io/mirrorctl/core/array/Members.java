@@ -489,9 +489,14 @@ public final class Members {
    *     need not be copied
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
+    exclusively(() -> resizing.resize(sectors, force, assumeClean));
+  }
+
+  /** Runs it while no other call of these goes on. */
+  void exclusively(ClusterPort.Work work) throws IOException {
     lock.lock();
     try {
-      resizing.resize(sectors, force, assumeClean);
+      work.run();
     } finally {
       lock.unlock();
     }

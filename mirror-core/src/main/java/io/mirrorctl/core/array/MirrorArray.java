@@ -52,6 +52,7 @@ public final class MirrorArray implements Closeable {
   private final MemberWrites writes;
   private final SlotStorage storage;
   private final ArrayParts parts;
+  private final Checksums checksums;
   private final ArrayData data;
   private final ArrayRedo redo;
   private final RedoReplay replay;
@@ -114,6 +115,7 @@ public final class MirrorArray implements Closeable {
             writes,
             members,
             leg -> look(leg, ExpectedDisks.Look.BRIEF),
+            () -> checksums().writeMarks(),
             cluster.slot(),
             assembly.geometry(),
             kind == BitmapKind.NONE || options.readOnly());
@@ -134,13 +136,14 @@ public final class MirrorArray implements Closeable {
             this::copyDue,
             env);
     ReadRepair repair = new ReadRepair(parts);
-    this.data = new ArrayData(parts, repair);
+    this.checksums = new Checksums(this, parts, repair, superblocks, assembly.identity().uuid());
+    this.data = new ArrayData(parts, repair, new ChecksumRequests(parts, checksums));
     this.redo = new ArrayRedo(this, parts, data, superblocks, assembly.identity().uuid());
     this.replay = new RedoReplay(redo, parts, data);
     this.atomic = new AtomicWrites(redo, this, parts, data);
     this.stop = new ArrayStop(this, parts, data, superblocks);
-    this.scrubbing = new Scrubbing(parts, repair);
-    this.sync = new SyncWork(parts, new RangeCopy(parts, repair), storage);
+    this.scrubbing = new Scrubbing(parts, repair, checksums);
+    this.sync = new SyncWork(parts, new RangeCopy(parts, repair, checksums), storage, checksums);
     this.disks = new Members(members, this, cluster, env);
     members.whenBack(member -> new AutomaticReAdd(member, this, parts).begin());
     this.note = new ArrayNote(this, parts, assembly.identity().uuid());
@@ -313,6 +316,11 @@ public final class MirrorArray implements Closeable {
   /** The end of the array that is taken for {@link BlockDevice#writeAtomically}. */
   public ArrayRedo redo() {
     return redo;
+  }
+
+  /** Whether the array has checksums, and what they have found. */
+  public Checksums checksums() {
+    return checksums;
   }
 
   /** What the array's user keeps on its disks. */

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.checksum.BlockValues;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
@@ -26,7 +27,7 @@ import java.util.function.Supplier;
  * from another one where {@link LateData} says so. The range is held, so no write comes in between.
  * A target that fails is failed; a source that cannot be read makes way for the next one, and is
  * failed when it cannot be mended. A member that is filled gets all that can be read, and has the
- * rest in its bad-block log.
+ * rest in its bad-block log. A source that does not match its checksums is mended first.
  */
 final class RangeCopy {
   private final MemberChanges members;
@@ -34,6 +35,7 @@ final class RangeCopy {
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ReadRepair repair;
+  private final Checksums checksums;
   private final ReadPolicy policy;
   private final Supplier<WriteIntentBitmap> bitmap;
   private final LateData late;
@@ -41,12 +43,13 @@ final class RangeCopy {
   private final AlignedBuffers buffers;
   private final Executor io;
 
-  RangeCopy(ArrayParts parts, ReadRepair repair) {
+  RangeCopy(ArrayParts parts, ReadRepair repair, Checksums checksums) {
     this.members = parts.members();
     this.gate = parts.gate();
     this.ranges = parts.ranges();
     this.writes = parts.writes();
     this.repair = repair;
+    this.checksums = checksums;
     this.policy = parts.options().readPolicy();
     this.bitmap = parts.bitmap();
     this.late = new LateData(parts.cluster().late());
@@ -60,7 +63,9 @@ final class RangeCopy {
     /** The set has changed, ask again. */
     CHANGED,
     /** It cannot be read as a whole, and is to be copied piece by piece. */
-    SICK
+    SICK,
+    /** The source does not have the expected checksums; nothing is copied. */
+    SUSPECT
   }
 
   /**
@@ -140,6 +145,19 @@ final class RangeCopy {
 
   private Result copyHeld(SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer)
       throws IOException {
+    Optional<KeptChecksums> kept = checksums.kept();
+    BlockValues expected = kept.isEmpty() ? BlockValues.EMPTY : kept.get().lookup().expected(range);
+    Result result = copyHeld(range, wanted, buffer.duplicate(), expected);
+    if (result != Result.SUSPECT) {
+      return result;
+    }
+    kept.orElseThrow().verifier().mend(range);
+    return copyHeld(range, wanted, buffer, BlockValues.EMPTY);
+  }
+
+  private Result copyHeld(
+      SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer, BlockValues expected)
+      throws IOException {
     List<Legs.Failure> failures = List.of();
     Optional<Legs.Failure> unreadable = Optional.empty();
     Map<Member, BadBlockLog> overwritten;
@@ -154,11 +172,17 @@ final class RangeCopy {
         return Result.DONE;
       }
       if (source != null && source.member().discardsToZeroes() && Legs.isHole(source, range)) {
+        if (expected.contradictsZeroes()) {
+          return Result.SUSPECT;
+        }
         failures = Legs.run(targets, leg -> zero(leg, range), io);
       } else if (source != null) {
         unreadable = Legs.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
         if (unreadable.isEmpty()) {
-          failures = fill(targets, range, buffer.flip());
+          if (expected.contradicts(range.startBytes(), buffer.flip())) {
+            return Result.SUSPECT;
+          }
+          failures = fill(targets, range, buffer);
         }
       }
       overwritten = overwritten(targets, BadBlockLog.of(range));

@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
@@ -19,6 +20,9 @@ import java.lang.System.Logger.Level;
 final class Resizing {
   private static final System.Logger LOG = System.getLogger(Resizing.class.getName());
 
+  private static final long LEAST_WITH_CHECKSUMS =
+      ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
+
   private final MemberChanges members;
   private final MirrorArray array;
   private final ClusterPort cluster;
@@ -31,7 +35,7 @@ final class Resizing {
 
   /** See {@link Members#largestSize}. */
   long largest() throws IOException {
-    return wholeUnits(smallest().sectors());
+    return wholeUnits(array.checksums().largestArray(smallest().sectors()));
   }
 
   /** A disk, and how much of an array it has room for. */
@@ -59,6 +63,15 @@ final class Resizing {
   /** See {@link Members#growSize}. */
   void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
     array.checkWritable();
+    if (array.checksums().kept().isEmpty()) {
+      resizeNow(sectors, force, assumeClean);
+    } else if (check(members.current(), sectors, force).syncSizeSectors()
+        != members.current().sizeSectors()) {
+      array.checksums().whileResizing(() -> resizeNow(sectors, force, assumeClean));
+    }
+  }
+
+  private void resizeNow(long sectors, boolean force, boolean assumeClean) throws IOException {
     try (var _ = array.sync().hold();
         ClusterPort.Permit _ = cluster.beginRepair()) { // a resync gives way
       MemberSet set = members.current();
@@ -77,7 +90,7 @@ final class Resizing {
   /** Refuses a size that the array cannot have; returns what its bitmap would be like. */
   BitmapGeometry check(MemberSet set, long sectors, boolean force) throws IOException {
     Room smallest = smallest();
-    long largest = wholeUnits(smallest.sectors());
+    long largest = wholeUnits(array.checksums().largestArray(smallest.sectors()));
     array.redo().checkNone();
     if (sectors > largest) {
       throw ArrayException.failed(
@@ -88,7 +101,7 @@ final class Resizing {
           "the array has %d sectors; making it smaller loses what lies behind sector %d; --force does it"
               .formatted(set.sizeSectors(), sectors));
     }
-    if (sectors < 1) {
+    if (sectors < (array.checksums().kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
       throw ArrayException.failed("a size of %d sectors".formatted(sectors));
     }
     BitmapGeometry next = new BitmapGeometry(sectors, array.bitmap().geometry().chunkBytes());

@@ -2,10 +2,13 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.checksum.BlockValues;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -13,39 +16,39 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.Executor;
+import java.util.SortedMap;
+import java.util.TreeMap;
 import java.util.function.Supplier;
 
 /**
- * Compares all in-sync members in a range, and makes them equal if asked. The range is held
- * meanwhile, so what is seen is no write half done.
+ * Compares all in-sync members in a range, with each other and with their checksums, and makes them
+ * equal if asked. Blocks that are equal and have no checksum get one. The range is held meanwhile,
+ * so what is seen is no write half done.
  *
  * <p>Threading: any thread.
  */
 public final class Scrubbing {
   private final MemberChanges members;
-  private final IoGate gate;
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ReadRepair repair;
   private final BadBlockRepair badBlocks;
   private final ReadPolicy policy;
   private final Supplier<WriteIntentBitmap> bitmap;
-  private final AlignedBuffers buffers;
-  private final Executor io;
+  private final ArrayParts parts;
+  private final Checksums checksums;
   private final LargestSector unit;
 
-  Scrubbing(ArrayParts parts, ReadRepair repair) {
+  Scrubbing(ArrayParts parts, ReadRepair repair, Checksums checksums) {
     this.members = parts.members();
-    this.gate = parts.gate();
     this.ranges = parts.ranges();
     this.writes = parts.writes();
     this.repair = repair;
     this.badBlocks = new BadBlockRepair(parts, repair);
     this.policy = parts.options().readPolicy();
     this.bitmap = parts.bitmap();
-    this.buffers = parts.buffers();
-    this.io = parts.env().io();
+    this.parts = parts;
+    this.checksums = checksums;
     this.unit = parts.unit();
   }
 
@@ -54,11 +57,22 @@ public final class Scrubbing {
     /** Nobody's: only look. */
     record Off() implements Correction {}
 
-    /** That of the member reads are served from, so no reader sees a change. */
+    /** That of a member that matches its checksum; where there is none, only look. */
+    record Mend() implements Correction {}
+
+    /**
+     * As {@link Mend}, and elsewhere that of the member reads are served from, so no reader sees a
+     * change.
+     */
     record FromReader() implements Correction {}
 
-    /** That of one member, by the operator's word. */
+    /** That of one member, by the operator's word, which beats checksums. */
     record FromDisk(String disk) implements Correction {}
+
+    /** Whether all members are equal afterwards. */
+    default boolean isRepair() {
+      return this instanceof FromReader || this instanceof FromDisk;
+    }
   }
 
   /** Array size in sectors. */
@@ -110,18 +124,45 @@ public final class Scrubbing {
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
     try (var _ = ranges.acquire(range)) {
-      if (!(correction instanceof Correction.Off)) {
+      if (correction.isRepair()) {
         badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
       }
-      List<Mismatch> mismatches = new ArrayList<>();
-      // a member with larger sectors may have come in, and the array end inside one
-      for (SectorRange part : members.current().alike(BadBlockLog.of(whole(range)))) {
-        if (!isOnOne(part)) {
-          mismatches.addAll(checkHeld(part, correction));
+      return checkParts(range, correction);
+    }
+  }
+
+  /**
+   * Makes the checksums that a range lacks. Blocks that differ or cannot be read get none, and are
+   * not tried again before the next check.
+   *
+   * @return as {@link #check}
+   */
+  public List<Mismatch> fill(SectorRange range) throws IOException {
+    try (var _ = ranges.acquire(range)) {
+      List<Mismatch> mismatches = List.of();
+      if (checksums.kept().orElse(null) instanceof KeptChecksums kept) {
+        try {
+          mismatches = checkParts(range, new Correction.Mend());
+        } catch (DeviceException e) {
+          if (e.failure() != IoFailure.MEDIUM) {
+            throw e;
+          }
         }
+        checksums.work().learn(kept, range, BlockValues.none(range), BlockValues.EMPTY);
       }
       return mismatches;
     }
+  }
+
+  private List<Mismatch> checkParts(SectorRange range, Correction correction) throws IOException {
+    List<Mismatch> mismatches = new ArrayList<>();
+    // a member with larger sectors may have come in, and the array end inside one
+    for (SectorRange part : members.current().alike(BadBlockLog.of(whole(range)))) {
+      if (!isOnOne(part)) {
+        mismatches.addAll(checkHeld(part, correction));
+      }
+    }
+    return mismatches;
   }
 
   /** Whether the others have it in their logs that they do not hold this: nothing can differ. */
@@ -135,65 +176,55 @@ public final class Scrubbing {
   }
 
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
-    Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
-    try {
-      readAll(range, images);
-      List<Mismatch> mismatches = compare(range, images);
-      if (!mismatches.isEmpty() && !(correction instanceof Correction.Off)) {
-        correct(range, mismatches, images, correction);
+    KeptChecksums kept = checksums.kept().orElse(null);
+    BlockValues expected = kept == null ? BlockValues.EMPTY : kept.lookup().expected(range);
+    try (Copies copies = Copies.read(parts, repair, range, !expected.contradictsZeroes())) {
+      BlockValues common = kept == null ? BlockValues.EMPTY : copies.common();
+      Verifier.Judgement judgement =
+          expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
+              ? new Verifier.Judgement(BlockValues.EMPTY, new TreeMap<>())
+              : kept.verifier().judge(copies);
+      List<Mismatch> found = compare(copies, judgement.wrong());
+      List<Mismatch> left = found;
+      if (!judgement.wrong().isEmpty()
+          && (correction instanceof Correction.Mend
+              || correction instanceof Correction.FromReader)) {
+        kept.verifier().mend(copies, judgement);
+        left = compare(copies, copies.contradicting(judgement.values()));
       }
-      return mismatches;
-    } finally {
-      images.values().forEach(buffers::release);
-    }
-  }
-
-  /** What a member cannot read is mended from another one, so its image is whole all the same. */
-  private void readAll(SectorRange range, Map<Leg, ByteBuffer> images) throws IOException {
-    int length = (int) range.lengthBytes();
-    List<Legs.Failure> failures;
-    gate.enter();
-    try {
-      List<Leg> legs =
-          members.current().inSync().stream()
-              .filter(leg -> !members.isCondemned(leg.member()))
-              .filter(leg -> leg.member().canRead(range.startBytes(), length))
-              .toList();
-      if (legs.stream().allMatch(leg -> Legs.isHole(leg, range))) {
-        return; // equal, and nothing in them that could be unreadable
+      if (correction.isRepair() && !left.isEmpty()) {
+        correct(range, left, copies.images(), correction);
+      } else if (kept != null) {
+        checksums.work().learn(kept, range, common, expected);
       }
-      for (Leg leg : legs) {
-        images.put(leg, buffers.acquire(length));
-      }
-      failures =
-          Legs.run(
-              legs, leg -> leg.member().read(range.startBytes(), images.get(leg).duplicate()), io);
-    } finally {
-      gate.exit();
-    }
-    for (Legs.Failure failure : failures) {
-      repair.readInWindow(failure, range.startBytes(), images.get(failure.leg()).duplicate());
-    }
-  }
-
-  private List<Mismatch> compare(SectorRange range, Map<Leg, ByteBuffer> images) {
-    List<Mismatch> found = new ArrayList<>();
-    ByteBuffer first = images.values().stream().findFirst().orElse(null);
-    if (images.values().stream().allMatch(image -> image.equals(first))) {
       return found;
     }
-    long end = Math.min(range.end(), sizeSectors());
-    for (long sector = range.start(); sector < end; sector++) {
-      ImmutableList<ImmutableList<String>> groups = groups(sector - range.start(), images);
-      if (groups.size() > 1) {
-        Mismatch last = found.isEmpty() ? null : found.getLast();
-        if (last != null && last.range().end() == sector && last.groups().equals(groups)) {
-          found.set(
-              found.size() - 1,
-              new Mismatch(new SectorRange(last.range().start(), sector + 1), groups));
-        } else {
-          found.add(new Mismatch(SectorRange.ofLength(sector, 1), groups));
-        }
+  }
+
+  /**
+   * The sectors that differ, and those that are equal and wrong on all members.
+   *
+   * @param wrong by block, the members that do not match
+   */
+  private List<Mismatch> compare(Copies copies, SortedMap<Long, List<Leg>> wrong) {
+    List<Mismatch> found = new ArrayList<>();
+    if (wrong.isEmpty() && copies.areEqual()) {
+      return found;
+    }
+    SectorRange range = copies.range();
+    for (long sector = range.start(); sector < Math.min(range.end(), sizeSectors()); sector++) {
+      long block = sector * SectorRange.SECTOR_BYTES / ChecksumArea.BLOCK_BYTES;
+      var next =
+          new Mismatch(
+              SectorRange.ofLength(sector, 1),
+              groups(sector - range.start(), copies.images()),
+              wrong.getOrDefault(block, List.of()).stream()
+                  .map(leg -> leg.member().disk())
+                  .collect(ImmutableList.toImmutableList()));
+      if (next.differs() || next.isUnresolved()) {
+        Optional<Mismatch> both =
+            found.isEmpty() ? Optional.empty() : found.getLast().joinedWith(next);
+        both.ifPresentOrElse(one -> found.set(found.size() - 1, one), () -> found.add(next));
       }
     }
     return found;
@@ -228,6 +259,7 @@ public final class Scrubbing {
     boolean everywhere = false;
     try {
       ByteBuffer good = images.get(source);
+      Runnable note = new ChecksumRequests(parts, checksums).writing(range.startBytes(), good);
       Legs.LegOperation toOthers =
           leg -> {
             if (leg.member() != source.member()) {
@@ -235,6 +267,7 @@ public final class Scrubbing {
             }
           };
       writes.write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
+      note.run();
       everywhere = true;
     } finally {
       bitmap.get().endWrite(differing, everywhere);

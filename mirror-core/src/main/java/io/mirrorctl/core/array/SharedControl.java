@@ -394,6 +394,7 @@ final class SharedControl implements ArrayControl {
   public void adopt(int slot) throws IOException {
     WriteIntentBitmap own = bitmap.get();
     try {
+      array.checksums().adopt(slot);
       storage.load(slot, own);
       storage.keepEventsCleared(own);
       own.rewriteAll();

@@ -33,6 +33,7 @@ final class SlotStorage implements BitmapStorage {
   private final MemberWrites writes;
   private final MemberChanges members;
   private final Legs.LegOperation look;
+  private final ClusterPort.Work beforeFlush;
   private final int slot;
   private final boolean inMemory;
   private volatile BitmapGeometry geometry;
@@ -40,17 +41,20 @@ final class SlotStorage implements BitmapStorage {
 
   /**
    * @param look fails if another disk has come in the place of a member
+   * @param beforeFlush writes what else has to be durable before bits are cleared
    */
   SlotStorage(
       MemberWrites writes,
       MemberChanges members,
       Legs.LegOperation look,
+      ClusterPort.Work beforeFlush,
       int slot,
       BitmapGeometry geometry,
       boolean inMemory) {
     this.writes = writes;
     this.members = members;
     this.look = look;
+    this.beforeFlush = beforeFlush;
     this.slot = slot;
     this.geometry = geometry;
     this.inMemory = inMemory;
@@ -78,6 +82,7 @@ final class SlotStorage implements BitmapStorage {
 
   @Override
   public void flushMembers() throws IOException {
+    beforeFlush.run();
     writes.flushReceivers();
   }
 

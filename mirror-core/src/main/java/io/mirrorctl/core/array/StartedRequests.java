@@ -63,7 +63,7 @@ final class StartedRequests {
     }
     boolean started = false;
     try {
-      Optional<CountedWrite> toCount = data.toCount(offset, from.remaining());
+      Optional<CountedWrite> toCount = data.toCount(offset, from);
       started =
           toCount.isPresent()
               && new Write(held.get(), toCount.get(), offset, from, transfer).start(batch);
@@ -158,9 +158,12 @@ final class StartedRequests {
 
     @Override
     public void done() {
-      counted.end(true);
-      held.close();
-      transfer.ended(Transfer.Outcome.DONE);
+      try {
+        counted.done();
+      } finally {
+        held.close();
+        transfer.ended(Transfer.Outcome.DONE);
+      }
     }
 
     @Override
@@ -179,11 +182,14 @@ final class StartedRequests {
   }
 
   private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
+    if (data.checksums().waitsFor(offset, into.remaining())) {
+      return false;
+    }
     if (!data.readsHoldRanges()) {
       return read(batch, offset, into, transfer, Optional.empty());
     }
     Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(SectorRange.coveringBytes(offset, into.remaining()));
+        ranges.tryAcquire(AlignedRequests.blocks(offset, into.remaining()));
     if (held.isEmpty()) {
       return false;
     }
@@ -262,7 +268,7 @@ final class StartedRequests {
       } finally {
         gate.exit();
       }
-      if (good) {
+      if (good && data.checksums().passes(part.offset(), into)) {
         end(outcome);
       } else {
         env.ioWhenPossible(() -> end(again(outcome)));
@@ -284,6 +290,7 @@ final class StartedRequests {
         if (outcome instanceof Transfer.Failed(DeviceException cause)) {
           repair.read(
               new Legs.Failure(part.leg(), cause), part.offset(), into.slice(), held.isPresent());
+          data.checksums().verify(part.offset(), into, held.isPresent());
         } else {
           data.read(part.offset(), into.duplicate(), held.isPresent());
         }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockPlaces;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
@@ -18,6 +19,7 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 
 /**
  * Writes the superblocks of all members that are not faulty: the same array part on each, durable
@@ -28,6 +30,7 @@ final class Superblocks {
   private volatile int logicalBlockSize;
   private volatile BitmapKind kind;
   private volatile boolean keepsRedo;
+  private volatile Optional<ChecksumArea> checksums = Optional.empty();
 
   /** Sectors known in sync; MAX_SECTOR when clean, 0 while the array may be written. */
   private volatile long resyncOffset;
@@ -48,6 +51,11 @@ final class Superblocks {
   /** What all superblocks say from now on: see {@link Superblock#keepsRedo}. */
   void keepsRedo(boolean value) {
     keepsRedo = value;
+  }
+
+  /** What all superblocks say from now on: see {@link Superblock#keepsChecksums}. */
+  void keepsChecksums(Optional<ChecksumArea> area) {
+    checksums = area;
   }
 
   /** Which bitmap the superblocks record from now on. */
@@ -243,11 +251,12 @@ final class Superblocks {
         own.toBuilder()
             .featureMap(0)
             .size(set.sizeSectors())
-            .dataSize(Math.max(own.dataSize(), set.sizeSectors()))
+            .dataSize(Math.max(own.dataSize(), usedSectors(leg.member(), set)))
             .raidDisks(set.raidDisks())
             .events(set.events())
             .utime(Superblock.toRawTime(env.wallClock().instant()))
             .keepsRedo(keepsRedo)
+            .keepsChecksums(checksums.isPresent())
             .resyncOffset(resyncOffset)
             .logicalBlockSize(logicalBlockSize)
             .recoveryOffset(0)
@@ -275,6 +284,16 @@ final class Superblocks {
       }
     }
     return next.build();
+  }
+
+  /** With the checksums, unless the disk is a spare that has no room for them. */
+  private long usedSectors(Member member, MemberSet set) {
+    long room =
+        member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
+    return checksums
+        .map(area -> area.end() / SectorRange.SECTOR_BYTES)
+        .filter(end -> end <= room)
+        .orElse(set.sizeSectors());
   }
 
   /** dev_roles: by dev_number, long enough for every member that this array has had. */

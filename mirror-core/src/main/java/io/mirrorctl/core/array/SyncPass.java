@@ -22,6 +22,7 @@ public final class SyncPass {
   private final MemberChanges members;
   private final MemberWrites writes;
   private final RangeCopy copy;
+  private final Checksums checksums;
   private final Supplier<WriteIntentBitmap> bitmap;
   private final ClusterPort cluster;
   private final long unitSectors;
@@ -35,16 +36,26 @@ public final class SyncPass {
   private long openChunk = -1;
   private boolean openNeeded;
 
+  /** The next page of checksums that members being filled get; -1 if they have all. */
+  private int checksumPage;
+
   /**
    * @param losses of members, as counted before the set was looked at
    * @param deaths of nodes, as counted before the set was looked at
    */
   SyncPass(
-      SyncWork work, ArrayParts parts, RangeCopy copy, MemberSet set, long losses, long deaths) {
+      SyncWork work,
+      ArrayParts parts,
+      RangeCopy copy,
+      Checksums checksums,
+      MemberSet set,
+      long losses,
+      long deaths) {
     this.work = work;
     this.members = parts.members();
     this.writes = parts.writes();
     this.copy = copy;
+    this.checksums = checksums;
     this.bitmap = parts.bitmap();
     this.cluster = parts.cluster();
     this.unitSectors = parts.unit().sectors();
@@ -95,6 +106,9 @@ public final class SyncPass {
     if (chunk != openChunk) {
       openNeeded = bits.startSync(chunk);
       openChunk = chunk;
+      if (openNeeded) {
+        checksums.forget(geometry.chunkRange(chunk));
+      }
     }
     if (!openNeeded) {
       at = firstWanted(chunk, at);
@@ -236,6 +250,20 @@ public final class SyncPass {
       }
     }
     return next;
+  }
+
+  /**
+   * Gives the members that are filled the next part of the checksums, after their data.
+   *
+   * @return whether a part is left: {@link #finish} has to wait
+   */
+  public boolean copyChecksums() throws IOException {
+    Optional<KeptChecksums> kept = checksums.kept();
+    if (kept.isEmpty() || action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
+      return false;
+    }
+    checksumPage = kept.get().keeper().copyFrom(checksumPage);
+    return checksumPage >= 0;
   }
 
   /**

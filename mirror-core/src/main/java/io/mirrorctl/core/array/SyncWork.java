@@ -33,6 +33,7 @@ public final class SyncWork {
   private final ArrayParts parts;
   private final RangeCopy copy;
   private final SlotStorage storage;
+  private final Checksums checksums;
   private final Supplier<WriteIntentBitmap> bitmap;
   private final ClusterPort cluster;
   private final ReentrantLock lock = new ReentrantLock();
@@ -45,11 +46,12 @@ public final class SyncWork {
   /** Guarded by the lock. */
   private boolean passing;
 
-  SyncWork(ArrayParts parts, RangeCopy copy, SlotStorage storage) {
+  SyncWork(ArrayParts parts, RangeCopy copy, SlotStorage storage, Checksums checksums) {
     this.parts = parts;
     this.members = parts.members();
     this.copy = copy;
     this.storage = storage;
+    this.checksums = checksums;
     this.bitmap = parts.bitmap();
     this.cluster = parts.cluster();
   }
@@ -97,7 +99,7 @@ public final class SyncWork {
         gather();
       }
       begun = true;
-      return Optional.of(new SyncPass(this, parts, copy, set, losses, deaths));
+      return Optional.of(new SyncPass(this, parts, copy, checksums, set, losses, deaths));
     } finally {
       if (!begun) {
         release();

@@ -237,6 +237,17 @@ public final class WriteIntentBitmap {
     return false;
   }
 
+  /** Whether a chunk of the range has its bit set. */
+  public boolean isAnyDirty(SectorRange range) {
+    long chunkSectors = geometry.chunkSectors();
+    for (long chunk = range.start() / chunkSectors; chunk * chunkSectors < range.end(); chunk++) {
+      if (!counters.isZero(chunk)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
   /**
    * A copy of the chunk begins; to be called before its source is read.
    *

@@ -127,6 +127,9 @@ public record Superblock(
    */
   private static final long KEEPS_REDO = 1L << 60;
 
+  /** As {@link #KEEPS_REDO}. */
+  private static final long KEEPS_CHECKSUMS = 1L << 61;
+
   /**
    * Refuses what has no place on disk.
    *
@@ -263,7 +266,7 @@ public record Superblock(
 
   /** When this superblock was last updated. */
   public Instant utimeInstant() {
-    return toInstant(utime & ~KEEPS_REDO);
+    return toInstant(utime & ~(KEEPS_REDO | KEEPS_CHECKSUMS));
   }
 
   private static Instant toInstant(long raw) {
@@ -276,6 +279,11 @@ public record Superblock(
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
+  }
+
+  /** The same for the array's {@link ChecksumArea}. */
+  public boolean keepsChecksums() {
+    return (utime & KEEPS_CHECKSUMS) != 0;
   }
 
   /** The raw form of a time, for {@code ctime} and {@code utime}. */
@@ -508,6 +516,12 @@ public record Superblock(
     /** As {@link Superblock#keepsRedo}; {@link #utime} takes it away. */
     public Builder keepsRedo(boolean value) {
       utime = value ? utime | KEEPS_REDO : utime & ~KEEPS_REDO;
+      return this;
+    }
+
+    /** As {@link Superblock#keepsChecksums}; {@link #utime} takes it away. */
+    public Builder keepsChecksums(boolean value) {
+      utime = value ? utime | KEEPS_CHECKSUMS : utime & ~KEEPS_CHECKSUMS;
       return this;
     }
 

@@ -83,6 +83,12 @@ final class CopyAction implements SyncThread.Action {
         }
       }
       windows.leave();
+      while (pass.copyChecksums()) {
+        boolean goOn = thread.rest(0, thread.speed(), false, permit) && !thread.makesWay();
+        if (!goOn || !pass.isCurrent() || permit.isWanted()) {
+          return false;
+        }
+      }
       open = false;
       return finish();
     } finally {

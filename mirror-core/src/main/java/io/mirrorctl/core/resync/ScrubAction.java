@@ -1,7 +1,9 @@
 package io.mirrorctl.core.resync;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ChecksumWork;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
@@ -15,6 +17,7 @@ import java.util.concurrent.atomic.AtomicLong;
 /** One check or repair of the whole array. */
 final class ScrubAction implements SyncThread.Action {
   private final Scrubbing scrubbing;
+  private final ChecksumWork checksums;
   private final Scrubbing.Correction correction;
   private final Pace pace;
   private final SyncThread thread;
@@ -22,10 +25,13 @@ final class ScrubAction implements SyncThread.Action {
   private final List<Mismatch> found = new ArrayList<>();
   private volatile long position;
   private final AtomicLong mismatchSectors = new AtomicLong();
+  private long checksumErrorSectors;
+  private long provenSectors;
 
   ScrubAction(
-      Scrubbing scrubbing, Scrubbing.Correction correction, Pace pace, SyncThread thread, Env env) {
-    this.scrubbing = scrubbing;
+      MirrorArray array, Scrubbing.Correction correction, Pace pace, SyncThread thread, Env env) {
+    this.scrubbing = array.scrubbing();
+    this.checksums = array.checksums().work();
     this.correction = correction;
     this.pace = pace;
     this.thread = thread;
@@ -33,7 +39,7 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   String name() {
-    return correction instanceof Scrubbing.Correction.Off ? "check" : "repair";
+    return correction.isRepair() ? "repair" : "check";
   }
 
   @Override
@@ -64,6 +70,7 @@ final class ScrubAction implements SyncThread.Action {
       Side.bySide(batch, range -> scrubbing.check(range, correction), env)
           .forEach(mismatches -> mismatches.forEach(this::add));
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
+      checksums.checkpoint();
       SyncSpeed limits = thread.speed();
       long rest = pace.restAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
       if (!thread.rest(windows.rest(rest, position), limits, true, permit)) {
@@ -78,7 +85,13 @@ final class ScrubAction implements SyncThread.Action {
 
   private ScrubReport report(boolean complete) {
     return new ScrubReport(
-        name(), complete, position, mismatchSectors.get(), ImmutableList.copyOf(found));
+        name(),
+        complete,
+        position,
+        mismatchSectors.get(),
+        ImmutableList.copyOf(found),
+        checksumErrorSectors,
+        provenSectors);
   }
 
   private List<SectorRange> batch() {
@@ -92,15 +105,17 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   private void add(Mismatch mismatch) {
-    mismatchSectors.addAndGet(mismatch.range().length());
-    Mismatch last = found.isEmpty() ? null : found.getLast();
-    if (last != null
-        && last.range().end() == mismatch.range().start()
-        && last.groups().equals(mismatch.groups())) {
-      found.set(
-          found.size() - 1,
-          new Mismatch(
-              new SectorRange(last.range().start(), mismatch.range().end()), last.groups()));
+    long sectors = mismatch.range().length();
+    mismatchSectors.addAndGet(mismatch.differs() ? sectors : 0);
+    if (mismatch.isUnresolved()) {
+      checksumErrorSectors += sectors;
+    } else if (!mismatch.wrong().isEmpty()) {
+      provenSectors += sectors;
+    }
+    Optional<Mismatch> both =
+        found.isEmpty() ? Optional.empty() : found.getLast().joinedWith(mismatch);
+    if (both.isPresent()) {
+      found.set(found.size() - 1, both.get());
     } else if (found.size() < ScrubReport.MOST_RANGES) {
       found.add(mismatch);
     }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.resync;
 /**
  * How far an action has come.
  *
- * @param action resync, recovery, check or repair
+ * @param action resync, recovery, check, repair or checksums
  * @param doneSectors of {@code totalSectors}
  * @param bytesPerSecond lately
  * @param paused by the operator

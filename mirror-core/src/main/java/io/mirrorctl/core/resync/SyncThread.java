@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.array.SyncPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -19,7 +20,8 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * Keeps the members of one array equal: copies whenever the array says there is work, scrubs when
- * asked, one action at a time, within the speed limits.
+ * asked, makes missing checksums when there is nothing else to do; one action at a time, within the
+ * speed limits.
  *
  * <p>Threading: one thread of its own; every method may be called from any thread.
  */
@@ -38,6 +40,7 @@ public final class SyncThread implements AutoCloseable {
   private final MirrorArray array;
   private final ClusterPort cluster;
   private final Env env;
+  private final FillAction fill;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
   private final CountDownLatch ended = new CountDownLatch(1);
@@ -68,6 +71,7 @@ public final class SyncThread implements AutoCloseable {
     this.array = array;
     this.cluster = cluster;
     this.env = env;
+    this.fill = new FillAction(array, cluster.isShared(), this, env);
   }
 
   /** Begins to work. An array that was assembled read-only is left alone. */
@@ -77,6 +81,7 @@ public final class SyncThread implements AutoCloseable {
       return;
     }
     array.sync().onWork(this::wake);
+    array.checksums().work().onWork(() -> update(() -> {}));
     env.io().execute(this::run);
   }
 
@@ -98,7 +103,7 @@ public final class SyncThread implements AutoCloseable {
     try {
       return running == null
           && requested == null
-          && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone()));
+          && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue()));
     } finally {
       lock.unlock();
     }
@@ -148,7 +153,7 @@ public final class SyncThread implements AutoCloseable {
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
     array.scrubbing().validate(correction);
     Pace pace = new Pace(env, array::clientRequests);
-    ScrubAction action = new ScrubAction(array.scrubbing(), correction, pace, this, env);
+    ScrubAction action = new ScrubAction(array, correction, pace, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());
     lock.lock();
     try {
@@ -218,6 +223,7 @@ public final class SyncThread implements AutoCloseable {
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
           failRequested(new IOException("it failed: " + e, e));
           restFor(RETRY_NANOS);
+          fill.rest();
         }
       }
     } catch (InterruptedException e) {
@@ -245,7 +251,7 @@ public final class SyncThread implements AutoCloseable {
     lock.lock();
     try {
       while (!stopping) {
-        if (!paused && (isCopyDue() || requested != null)) {
+        if (!paused && (isCopyDue() || requested != null || isFillDue())) {
           return true;
         }
         long rest = retryAt - env.ticker().read();
@@ -268,6 +274,20 @@ public final class SyncThread implements AutoCloseable {
       return false;
     }
     return woken || !isDone();
+  }
+
+  private boolean isFillDue() {
+    return !array.sync().isHeld() && fill.isDue() && isDone();
+  }
+
+  /** Whether the making of checksums has to make way. */
+  boolean isOtherWaiting() {
+    lock.lock();
+    try {
+      return requested != null || array.sync().isHeld() || !isDone();
+    } finally {
+      lock.unlock();
+    }
   }
 
   /** Whether a scrub has to make way. */
@@ -294,7 +314,7 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
-    if (request == null && isDone()) {
+    if (request == null && isDone() && !isFillDue()) {
       return;
     }
     ClusterPort.Permit turn;
@@ -308,6 +328,7 @@ public final class SyncThread implements AutoCloseable {
       return;
     }
     try (ClusterPort.Permit permit = turn) {
+      array.checksums().work().beginTurn();
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(new CopyAction(pass.get(), permit, new Pace(env, array::clientRequests), this, env));
@@ -315,9 +336,21 @@ public final class SyncThread implements AutoCloseable {
         restFor(NOT_YET_NANOS);
       } else if (request != null) {
         scrub(request, permit);
+      } else if (isFillDue()) {
+        fill(permit);
       }
     } catch (IOException e) {
       failed("sync", e);
+    }
+  }
+
+  /** Without events: on a shared array it comes again and again. */
+  private void fill(ClusterPort.Permit permit) throws IOException, InterruptedException {
+    update(() -> running = fill);
+    try (Closeable _ = array.checksums().work()::endTurn) {
+      fill.run(permit);
+    } finally {
+      update(() -> running = null);
     }
   }
 
@@ -348,7 +381,7 @@ public final class SyncThread implements AutoCloseable {
   private void copy(CopyAction action) throws InterruptedException {
     begin(action, action.name());
     String outcome = "interrupted";
-    try {
+    try (Closeable _ = array.checksums().work()::endTurn) {
       outcome = action.run() ? "done" : "interrupted";
     } catch (IOException e) {
       outcome = "failed: " + e.getMessage();
@@ -363,7 +396,10 @@ public final class SyncThread implements AutoCloseable {
     begin(action, action.name());
     String outcome = "interrupted";
     try {
-      Optional<ScrubReport> report = action.run(permit);
+      Optional<ScrubReport> report;
+      try (Closeable _ = array.checksums().work()::endTurn) {
+        report = action.run(permit);
+      }
       if (report.isPresent()) {
         outcome = report.get().complete() ? "done" : "interrupted";
         finished();
@@ -401,6 +437,7 @@ public final class SyncThread implements AutoCloseable {
 
   private void failed(String what, IOException cause) {
     LOG.log(Level.WARNING, "{0} of {1} failed: {2}", what, array.name(), cause.getMessage());
+    fill.rest();
     restFor(RETRY_NANOS);
   }
 

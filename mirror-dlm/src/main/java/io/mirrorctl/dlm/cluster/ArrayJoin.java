@@ -76,6 +76,7 @@ final class ArrayJoin {
   private final Inbox inbox;
   private final ArrayEvents events;
   private LockspaceChannel channel;
+  private RedoUse checksums = RedoUse.NONE;
   private boolean assembling;
   private Optional<MirrorArray> assembled = Optional.empty();
   private Optional<ArrayFence> guarded = Optional.empty();
@@ -207,6 +208,8 @@ final class ArrayJoin {
     }
     ArrayPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
         .ifPresent(text -> parameters.put(ArrayPort.REDO, text));
+    checksums = identity.keepsChecksums() ? RedoUse.KEPT : RedoUse.NONE;
+    ArrayPort.text(checksums).ifPresent(text -> parameters.put(ArrayPort.CHECKSUMS, text));
     var settings = new LockspaceSettings(identity.slots(), parameters);
     for (int attempt = 1; channel == null; attempt++) {
       switch (join(lockspace, settings)) {
@@ -310,6 +313,7 @@ final class ArrayJoin {
             turns,
             node.claimant(),
             rangeBytes);
+    port.joinedWith(checksums);
     guarded = Optional.of(fence);
     incoming.fencedBy(fence);
     node.guard(fence);

@@ -15,6 +15,9 @@ final class ArrayPort implements ClusterPort {
   /** Of {@link #redo}, in the lockspace's settings: nodes that do not know of it have none. */
   static final String REDO = "atomic writes";
 
+  /** The same of {@link #keepsChecksums}. */
+  static final String CHECKSUMS = "checksums";
+
   private final Lockspace lockspace;
   private final Slots slots;
   private final Token token;
@@ -27,6 +30,7 @@ final class ArrayPort implements ClusterPort {
   private final Claimant claimant;
   private final Optional<Long> rangeBytes;
   private volatile Optional<LateEffects> late = Optional.empty();
+  private volatile RedoUse checksums = RedoUse.NONE;
 
   /**
    * @param takeover puts right what nodes have left, as far as that can be now
@@ -109,7 +113,7 @@ final class ArrayPort implements ClusterPort {
     }
   }
 
-  /** What nodes that begin to use the array have to agree upon about its redo area. */
+  /** What nodes that begin to use the array have to agree upon about its redo area or checksums. */
   static Optional<String> text(RedoUse use) {
     return switch (use) {
       case NONE -> Optional.empty();
@@ -137,6 +141,31 @@ final class ArrayPort implements ClusterPort {
       throw ArrayException.failed(
           "what a dead node has left in the array is still being put right; try again");
     }
+  }
+
+  /** Before the array is assembled: what this node said of checksums when it joined. */
+  void joinedWith(RedoUse use) {
+    checksums = use;
+  }
+
+  @Override
+  public void changesChecksums() throws IOException {
+    agreeOnChecksums(RedoUse.CHANGING);
+  }
+
+  @Override
+  public void keepsChecksums(boolean value) throws IOException {
+    agreeOnChecksums(value ? RedoUse.KEPT : RedoUse.NONE);
+  }
+
+  private void agreeOnChecksums(RedoUse use) throws IOException {
+    if (use != checksums
+        && !Await.done(lockspace.agree(CHECKSUMS, text(use)), "asking who has the array in use")) {
+      throw ArrayException.failed(
+          "checksums can be turned on, off or moved only while no other node has the array in use;"
+              + " stop it there first, and assemble it again afterwards");
+    }
+    checksums = use;
   }
 
   @Override

@@ -270,7 +270,10 @@ public final class ClusterArray implements Mirror {
     try (Token.Held held = parts.token().take()) {
       parts.changes().settleIfInterrupted(held);
       failure = closeArray();
-      clean = failure == null && parts.array().status().dirtyChunks() == 0;
+      clean =
+          failure == null
+              && parts.array().status().dirtyChunks() == 0
+              && !parts.array().checksums().hasMarks();
       parts.inbox().close();
       if (clean) { // else the slot counts as in use until it waits for its takeover
         parts.slots().tell(SlotBlock.EMPTY);

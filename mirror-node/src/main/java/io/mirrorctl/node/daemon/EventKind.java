@@ -18,6 +18,14 @@ public enum EventKind {
       "When `monitor` starts: a configured array is not in use. `message` says why."),
   READ_FAILED(Severity.CRITICAL, "No member could read. The client got the error.", "disk"),
   WRITE_FAILED(Severity.CRITICAL, "No member could write. The client got the error."),
+  WRONG_DATA(
+      Severity.CRITICAL,
+      "The disks differ, and none matches its checksum. Clients get an error there, until they write"
+          + " there or you run `repair`."),
+  CHECKSUM_MISMATCH(
+      Severity.CRITICAL,
+      "Data do not match their checksum, and no disk has other data. Clients get them. If they are"
+          + " good, `repair` makes the checksum anew."),
   OVERRULED(
       Severity.CRITICAL,
       "Another owner uses the array, or its last disk with all data is a different one now. Requests"
@@ -54,6 +62,14 @@ public enum EventKind {
       "The configuration does not cover all disks of the array. `message` says what to write there."),
   READ_ERROR_CORRECTED(
       Severity.WARNING, "Unreadable sectors were rewritten from another member.", "disk"),
+  WRONG_DATA_CORRECTED(
+      Severity.WARNING,
+      "A disk did not match a checksum, and was rewritten from another. At most once a minute for"
+          + " each disk.",
+      "disk"),
+  CHECKSUMS_VOID(
+      Severity.WARNING,
+      "The checksums no longer count. `message` says why, and whether they are made anew."),
   BAD_BLOCKS(
       Severity.WARNING,
       "The bad-block log of a disk changed. `message` says how many sectors are in it.",

@@ -111,6 +111,29 @@ public record NodeEvent(
               EventKind.OTHER_DISK,
               e.disk(),
               "is not used: another disk answers, with " + e.found());
+      case ArrayEvent.WrongDataCorrected e ->
+          disk(
+              time,
+              array,
+              EventKind.WRONG_DATA_CORRECTED,
+              e.disk(),
+              "held wrong data in sectors %s; they were rewritten from another disk"
+                  .formatted(e.range()));
+      case ArrayEvent.WrongData e ->
+          plain(
+              time,
+              array,
+              EventKind.WRONG_DATA,
+              "sectors %s differ between the disks, and none matches its checksum"
+                  .formatted(e.range()));
+      case ArrayEvent.ChecksumMismatch e ->
+          plain(
+              time,
+              array,
+              EventKind.CHECKSUM_MISMATCH,
+              "sectors %s do not match their checksum, and no disk has other data"
+                  .formatted(e.range()));
+      case ArrayEvent.ChecksumsVoid e -> plain(time, array, EventKind.CHECKSUMS_VOID, e.reason());
       case ArrayEvent.SyncStarted e ->
           sync(time, array, EventKind.SYNC_STARTED, e.action(), "began");
       case ArrayEvent.SyncFinished e ->

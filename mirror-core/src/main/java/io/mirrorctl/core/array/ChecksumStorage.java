@@ -1,0 +1,311 @@
+package io.mirrorctl.core.array;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.SortedMap;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+import java.util.function.Function;
+import java.util.function.Predicate;
+
+/**
+ * The {@link ChecksumArea} on the members. It is read from all in-sync members, as any one of them
+ * may have lost a write, and written to all that receive writes.
+ *
+ * <p>Threading: any thread, outside the gate.
+ */
+final class ChecksumStorage {
+  /** So many blocks are read or written at once. */
+  static final int MOST_BLOCKS = 256;
+
+  private final ArrayParts parts;
+  private final Legs.LegOperation look;
+  private final UUID uuid;
+  private final ChecksumArea area;
+
+  /** Writes share it, and {@link #close} takes it alone. */
+  private final ReentrantReadWriteLock open = new ReentrantReadWriteLock();
+
+  private boolean closed;
+
+  /**
+   * @param look fails if another disk has come in the place of a member
+   */
+  ChecksumStorage(ArrayParts parts, Legs.LegOperation look, UUID uuid, ChecksumArea area) {
+    this.parts = parts;
+    this.look = look;
+    this.uuid = uuid;
+    this.area = area;
+  }
+
+  /** Nothing is written from now on, as the place may become data; waits for what is. */
+  void close() {
+    open.writeLock().lock();
+    try {
+      closed = true;
+    } finally {
+      open.writeLock().unlock();
+    }
+  }
+
+  /** The label that any in-sync member has; needs no running array. */
+  static Optional<Label> findLabel(ArrayParts parts, UUID uuid, int slots) {
+    MemberSet set = parts.members().current();
+    long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
+    long at = ChecksumArea.labelAt(bytes);
+    ByteBuffer block = parts.buffers().acquire(BLOCK_BYTES);
+    try {
+      return set.inSync().stream()
+          .filter(leg ->
+              leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
+          .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
+          .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
+          .findFirst();
+    } finally {
+      parts.buffers().release(block);
+    }
+  }
+
+  /** Writes the label, or zeroes in its place; durably. */
+  void writeLabel(Optional<Label> label) throws IOException {
+    write(
+        ChecksumArea.labelAt(area.arrayBytes()),
+        1,
+        (block, _) ->
+            label.ifPresentOrElse(
+                one -> ChecksumCodec.encodeLabel(block, uuid, one),
+                () -> block.put(new byte[BLOCK_BYTES])),
+        _ -> true,
+        true);
+  }
+
+  /**
+   * A page as the members have it.
+   *
+   * @param isDamaged whether a member lacks it
+   */
+  record Found(Page newest, boolean isDamaged) {}
+
+  /** Reads at most {@link #MOST_BLOCKS} pages. */
+  List<Found> readPages(int first, int count) throws IOException {
+    return read(
+        _ -> area.pageAt(first),
+        count,
+        images -> {
+          List<Found> found = new ArrayList<>();
+          for (int i = 0; i < count; i++) {
+            found.add(newest(first + i, blocksAt(images, i)));
+          }
+          return found;
+        });
+  }
+
+  private Found newest(int index, List<Optional<ByteBuffer>> copies) {
+    boolean areEqual = copies.stream().allMatch(copy -> copy.equals(copies.getFirst()));
+    Page newest =
+        copies.stream()
+            .limit(areEqual ? 1 : copies.size())
+            .flatMap(copy -> copy.flatMap(block -> ChecksumCodec.page(block, uuid, index)).stream())
+            .max(Comparator.comparingLong(Page::number))
+            .orElse(Page.EMPTY);
+    return new Found(newest, !areEqual);
+  }
+
+  /** Writes at most {@link #MOST_BLOCKS} pages to these of the receiving members; no flush. */
+  void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
+    write(
+        area.pageAt(first),
+        pages.size(),
+        (block, i) -> ChecksumCodec.encodePage(block, uuid, first + i, pages.get(i)),
+        to,
+        false);
+  }
+
+  /** A block of a slot's marks: those of any member, or all if no member has a valid copy. */
+  BitSet readMarks(int slot, int index) throws IOException {
+    List<BitSet> valid =
+        read(
+            _ -> area.marksAt(slot, index),
+            1,
+            images ->
+                blocksAt(images, 0).stream()
+                    .flatMap(copy ->
+                        copy.flatMap(b -> ChecksumCodec.marks(b, uuid, slot, index)).stream())
+                    .toList());
+    var marks = new BitSet();
+    marks.set(0, MARKS_PER_BLOCK, valid.isEmpty());
+    valid.forEach(marks::or);
+    return marks.get(0, Math.min(MARKS_PER_BLOCK, area.pages() - index * MARKS_PER_BLOCK));
+  }
+
+  /** All marks of a slot, by page. */
+  BitSet readMarks(int slot) throws IOException {
+    var all = new BitSet();
+    for (int index = 0; index < area.markBlocks(); index++) {
+      int first = index * MARKS_PER_BLOCK;
+      readMarks(slot, index).stream().forEach(mark -> all.set(first + mark));
+    }
+    return all;
+  }
+
+  /**
+   * Writes blocks of a slot's marks to these of the receiving members.
+   *
+   * @param blocks by their index
+   */
+  void writeMarks(int slot, SortedMap<Integer, BitSet> blocks, Predicate<Leg> to, boolean durable)
+      throws IOException {
+    List<Integer> indexes = List.copyOf(blocks.keySet());
+    for (int from = 0, count; from < indexes.size(); from += count) {
+      int first = indexes.get(from);
+      count = 1;
+      while (count < MOST_BLOCKS && blocks.containsKey(first + count)) {
+        count++;
+      }
+      write(
+          area.marksAt(slot, first),
+          count,
+          (block, i) ->
+              ChecksumCodec.encodeMarks(block, uuid, slot, first + i, blocks.get(first + i)),
+          to,
+          durable);
+    }
+  }
+
+  /**
+   * Of these chunks, both ends included, those whose bit a slot of the bitmap has on any member.
+   * All, if a member cannot read the place.
+   */
+  BitSet dirtyChunks(int slot, long first, long last) throws IOException {
+    BitmapGeometry geometry = parts.bitmap().get().geometry();
+    long headerBits = BitmapGeometry.HEADER_BYTES * Byte.SIZE;
+    long pageBits = BitmapGeometry.PAGE_BYTES * Byte.SIZE;
+    long page = (headerBits + first) / pageBits;
+    return read(
+        member ->
+            SlotStorage.area(member.superblock(), geometry, area.slots())
+                    .pageOffsetBytes(slot, page)
+                - member.superblock().dataOffset() * SectorRange.SECTOR_BYTES,
+        (int) ((headerBits + last) / pageBits - page + 1),
+        images -> {
+          var dirty = new BitSet();
+          for (Optional<ByteBuffer> image : images) {
+            Optional<BitSet> bits = image.map(BitSet::valueOf);
+            for (long chunk = first; chunk <= last; chunk++) {
+              if (bits.isEmpty() || bits.get().get((int) (headerBits + chunk - page * pageBits))) {
+                dirty.set((int) chunk);
+              }
+            }
+          }
+          return dirty;
+        });
+  }
+
+  private static List<Optional<ByteBuffer>> blocksAt(List<Optional<ByteBuffer>> images, int i) {
+    return images.stream()
+        .map(image -> image.map(all -> all.slice(i * BLOCK_BYTES, BLOCK_BYTES)))
+        .toList();
+  }
+
+  /**
+   * Reads blocks from all in-sync members.
+   *
+   * @param place bytes from the start of a member's data
+   * @param use gets an empty image for a member that cannot read the place
+   */
+  private <T> T read(
+      Function<Member, Long> place, int count, Function<List<Optional<ByteBuffer>>, T> use)
+      throws IOException {
+    Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+    try {
+      List<Legs.Failure> failures;
+      parts.gate().enter();
+      try {
+        for (Leg leg : parts.members().current().inSync()) {
+          if (!parts.members().isCondemned(leg.member())) {
+            images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
+          }
+        }
+        failures =
+            Legs.run(
+                List.copyOf(images.keySet()),
+                leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate()),
+                parts.env().io());
+      } finally {
+        parts.gate().exit();
+      }
+      for (Legs.Failure failure : failures) {
+        if (!isOfPlace(failure) && !parts.writes().lose(failure) && !failure.isLossOnly()) {
+          throw failure.cause();
+        }
+      }
+      if (!failures.stream().allMatch(ChecksumStorage::isOfPlace)) {
+        parts.members().awaitSettled();
+        return read(place, count, use);
+      }
+      return use.apply(
+          images.keySet().stream()
+              .map(leg ->
+                  Optional.of(images.get(leg))
+                      .filter(_ -> failures.stream().noneMatch(one -> one.leg().equals(leg))))
+              .toList());
+    } finally {
+      images.values().forEach(parts.buffers()::release);
+    }
+  }
+
+  private static boolean isOfPlace(Legs.Failure failure) {
+    IoFailure kind = DeviceException.kindOf(failure.cause());
+    return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
+  }
+
+  private interface Encoder {
+    void encode(ByteBuffer block, int number);
+  }
+
+  private void write(long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
+      throws IOException {
+    ByteBuffer image = parts.buffers().acquire(count * BLOCK_BYTES);
+    open.readLock().lock();
+    try {
+      if (closed) {
+        return;
+      }
+      for (int i = 0; i < count; i++) {
+        encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
+      }
+      parts
+          .writes()
+          .toReceivers(leg -> {
+            if (to.test(leg)) {
+              look.on(leg);
+              leg.member()
+                  .overwrite(
+                      at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+            }
+          });
+    } finally {
+      open.readLock().unlock();
+      parts.buffers().release(image);
+    }
+  }
+}

@@ -1,0 +1,392 @@
+package io.mirrorctl.core.array;
+
+import static io.mirrorctl.core.format.ChecksumArea.MOST_VALUES;
+
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.IntStream;
+
+/**
+ * Whether an array has checksums, which show which member is right where members differ:
+ * docs/protocols/checksums.md.
+ *
+ * <p>A label after the array's data says that it is to have them. They count as long as the
+ * superblocks of all in-sync members say that their writer {@linkplain Superblocks#keepsChecksums
+ * keeps} them. Linux and earlier releases write superblocks before they write data, so checksums
+ * are void after them, and are made anew.
+ *
+ * <p>Threading: any thread. They come and go while all of the array is held, so the holder of a
+ * range sees no change.
+ */
+public final class Checksums {
+  private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
+
+  /** Which of the clients' reads are verified. None are on an array that several nodes share. */
+  public enum Verify {
+    /** Whole blocks, if their checksums are in memory or cheap to get. */
+    CACHED,
+    /** All, at the cost of more reads. */
+    ALL
+  }
+
+  /**
+   * How far an array is protected, and what was found since it was assembled on this node.
+   *
+   * @param coveredBytes how much of the array has checksums; the rest gets them in the background
+   * @param wrongBlocks by disk, blocks of 4096 bytes that were wrong there and right on another
+   * @param unresolvedBlocks how often a block matched its checksum on no disk
+   */
+  public record Status(
+      long coveredBytes,
+      Verify verify,
+      ImmutableMap<String, Long> wrongBlocks,
+      long unresolvedBlocks) {}
+
+  private final MirrorArray array;
+  private final ArrayParts parts;
+  private final ReadRepair repair;
+  private final Superblocks superblocks;
+  private final UUID uuid;
+  private final WrongData wrongData;
+  private final ChecksumWork work;
+  private volatile Optional<KeptChecksums> kept = Optional.empty();
+  private volatile Verify verify = Verify.CACHED;
+
+  Checksums(
+      MirrorArray array, ArrayParts parts, ReadRepair repair, Superblocks superblocks, UUID uuid) {
+    this.array = array;
+    this.parts = parts;
+    this.repair = repair;
+    this.superblocks = superblocks;
+    this.uuid = uuid;
+    this.wrongData = new WrongData(parts);
+    this.work = new ChecksumWork(parts, this);
+  }
+
+  Optional<KeptChecksums> kept() {
+    return kept;
+  }
+
+  boolean verifiesAll() {
+    return verify == Verify.ALL;
+  }
+
+  /** What is to be done in the background. */
+  public ChecksumWork work() {
+    return work;
+  }
+
+  /** Empty if the array has no checksums. */
+  public Optional<Status> status() {
+    return kept.map(on ->
+        new Status(work.coveredBytes(on), verify, wrongData.byDisk(), wrongData.unresolved()));
+  }
+
+  /** Whether this node has marked pages: if it leaves, another one has to take them over. */
+  public boolean hasMarks() {
+    return kept.filter(on -> on.table().hasMarks()).isPresent();
+  }
+
+  private int slots() {
+    return array.bitmap().header().slots();
+  }
+
+  private List<Integer> otherSlots() {
+    return IntStream.range(0, slots()).filter(s -> s != parts.cluster().slot()).boxed().toList();
+  }
+
+  private KeptChecksums keep(ChecksumArea area) {
+    return KeptChecksums.of(area, parts, repair, array, uuid, wrongData);
+  }
+
+  /**
+   * Looks for the label when the array is assembled, before any superblock is written.
+   *
+   * @param count whether the superblocks say that the checksums were kept
+   * @return the label, for {@link #begin}
+   */
+  Optional<Label> find(boolean count) throws IOException {
+    boolean mayBeWritten = array.isReadOnly() && array.kind() == BitmapKind.CLUSTERED;
+    Optional<Label> label =
+        array.kind() == BitmapKind.NONE || mayBeWritten
+            ? Optional.empty()
+            : ChecksumStorage.findLabel(parts, uuid, slots());
+    if (count && label.isEmpty() && !parts.cluster().otherSlots().isEmpty()) {
+      throw ArrayException.failed(
+          "other nodes keep checksums of the array, and no disk has a readable label of them; stop"
+              + " it on all nodes, and assemble it again");
+    }
+    Optional<Label> counting = label.filter(_ -> count);
+    if (counting.isPresent() || parts.cluster().otherSlots().isEmpty()) {
+      parts.cluster().keepsChecksums(counting.isPresent());
+    }
+    superblocks.keepsChecksums(counting.map(Label::area));
+    return label;
+  }
+
+  /**
+   * Takes the checksums into use, before any data is written.
+   *
+   * @return what people should know
+   */
+  List<String> begin(Optional<Label> label, boolean count) throws IOException {
+    boolean isAlone = parts.cluster().otherSlots().isEmpty();
+    if (label.isPresent() && count) {
+      verify = label.get().verifiesAll() ? Verify.ALL : Verify.CACHED;
+      load(keep(label.get().area()), isAlone);
+      return List.of();
+    }
+    if (array.isReadOnly() || !isAlone || (label.isEmpty() && !count)) {
+      return List.of();
+    }
+    String reason =
+        label.isPresent()
+            ? renew(label.get())
+            : "checksums are off, as no disk has a readable label of them; " + howToTurnOn();
+    array.happened(new ArrayEvent.ChecksumsVoid(reason));
+    return List.of(reason);
+  }
+
+  private void load(KeptChecksums on, boolean isAlone) throws IOException {
+    List<Integer> adopted = isAlone ? otherSlots() : List.of();
+    on.keeper().load(parts.cluster().slot());
+    for (int slot : adopted) {
+      on.keeper().load(slot);
+    }
+    if (!array.isReadOnly()) {
+      on.keeper().replace(adopted);
+      if (isAlone) {
+        on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+      }
+    }
+    for (int index = 0; !isAlone && index < on.area().markBlocks(); index++) {
+      work.readOthersMarks(on, index);
+    }
+    kept = Optional.of(on);
+  }
+
+  private String renew(Label label) throws IOException {
+    String why = "another program, or an earlier release, has used the array";
+    try {
+      checkRoom(label.area());
+      start(label.area(), label.verifiesAll() ? Verify.ALL : Verify.CACHED);
+      return "checksums are made anew, as " + why;
+    } catch (ArrayException e) {
+      return "checksums are off, as %s and they cannot be made anew: %s; %s"
+          .formatted(why, e.getMessage(), howToTurnOn());
+    }
+  }
+
+  private String howToTurnOn() {
+    return "mirrorctl grow %s --checksums on starts them again".formatted(array.name());
+  }
+
+  /**
+   * Gives the array checksums, which are then made in the background. If it has them, only changes
+   * which reads are verified.
+   *
+   * @throws ArrayException as {@link #checkOn}, or if other nodes have the array in use
+   */
+  public void turnOn(Verify reads) throws IOException {
+    turnOn(reads, MOST_VALUES);
+  }
+
+  /** The same with smaller pages, for simulations of small arrays. */
+  public void turnOn(Verify reads, int valuesPerPage) throws IOException {
+    alone(() -> {
+      checkOn(reads, valuesPerPage);
+      if (kept.isPresent()) {
+        KeptChecksums on = kept.get();
+        on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
+        verify = reads;
+      } else {
+        start(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
+      }
+    });
+    work.wake();
+  }
+
+  /**
+   * Looks whether the array could have checksums.
+   *
+   * @throws ArrayException if it has no bitmap, or a disk has no room for them
+   */
+  public void checkOn(Verify reads) throws IOException {
+    checkOn(reads, MOST_VALUES);
+  }
+
+  private void checkOn(Verify reads, int valuesPerPage) throws IOException {
+    array.checkWritable();
+    if (array.kind() == BitmapKind.NONE) {
+      throw ArrayException.failed(
+          "checksums need a write-intent bitmap; mirrorctl grow %s --bitmap internal adds one"
+              .formatted(array.name()));
+    }
+    if (reads == Verify.ALL && array.kind() == BitmapKind.CLUSTERED) {
+      throw ArrayException.failed(
+          "reads of a clustered array are not verified; mirrorctl check %s --mend finds and mends wrong data"
+              .formatted(array.name()));
+    }
+    if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
+      throw ArrayException.failed("checksums need an array of 4K to 1000T");
+    }
+    if (kept.isEmpty()) {
+      checkRoom(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
+    }
+  }
+
+  private long arrayBytes() {
+    return parts.members().current().sizeSectors() * SectorRange.SECTOR_BYTES;
+  }
+
+  private void checkRoom(ChecksumArea area) throws IOException {
+    for (Leg leg : parts.members().current().legs()) {
+      long room = leg.isFaulty() ? area.end() : leg.member().measure() * SectorRange.SECTOR_BYTES;
+      if (room < area.end()) {
+        throw ArrayException.failed(
+            "checksums need %dK after the array's data on each disk, and %s has %dK; take larger disks, or make the file system smaller and then the array: mirrorctl grow %s --size %dK --force"
+                .formatted(
+                    (area.end() - area.arrayBytes()) >> 10,
+                    leg.member(),
+                    (room - area.arrayBytes()) >> 10,
+                    array.name(),
+                    ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
+      }
+    }
+  }
+
+  /** All pages are marked durably before the superblocks say that the others count. */
+  private void start(ChecksumArea area, Verify reads) throws IOException {
+    parts.cluster().changesChecksums();
+    try {
+      KeptChecksums on = keep(area);
+      on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
+      on.keeper().replace(otherSlots());
+      on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+      try (var _ = parts.ranges().acquire(EVERYTHING)) {
+        verify = reads;
+        kept = Optional.of(on);
+      }
+      superblocks.keepsChecksums(Optional.of(area));
+      array.change(set -> set);
+    } finally {
+      parts.cluster().keepsChecksums(kept.isPresent());
+    }
+  }
+
+  /**
+   * The array has no checksums from now on. Their place stays unused until the array grows.
+   *
+   * @throws ArrayException if other nodes have the array in use
+   */
+  public void turnOff() throws IOException {
+    array.checkWritable();
+    alone(this::end);
+  }
+
+  /** Writes are marked until no superblock says that checksums count. */
+  private void end() throws IOException {
+    Optional<ChecksumArea> area =
+        kept.map(KeptChecksums::area)
+            .or(() -> ChecksumStorage.findLabel(parts, uuid, slots()).map(Label::area));
+    if (area.isEmpty()) {
+      return;
+    }
+    parts.cluster().changesChecksums();
+    try {
+      superblocks.keepsChecksums(Optional.empty());
+      array.change(set -> set);
+      Optional<KeptChecksums> was = kept;
+      try (var _ = parts.ranges().acquire(EVERYTHING)) {
+        kept = Optional.empty();
+      }
+      was.ifPresent(on -> on.storage().close());
+      keep(area.get()).storage().writeLabel(Optional.empty());
+    } finally {
+      superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+      parts.cluster().keepsChecksums(kept.isPresent());
+    }
+  }
+
+  /** Runs it while nothing is copied, and no disk comes or goes by an operator's word. */
+  private void alone(ClusterPort.Work change) throws IOException {
+    array
+        .members()
+        .exclusively(() -> {
+          try (var _ = array.sync().hold();
+              ClusterPort.Permit _ = parts.cluster().beginRepair()) {
+            change.run();
+          } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new InterruptedIOException("interrupted while another node copies");
+          }
+        });
+  }
+
+  /**
+   * Gives the array another size. The area moves with its end, so all checksums are made anew. A
+   * crash in between leaves them off.
+   */
+  void whileResizing(ClusterPort.Work resize) throws IOException {
+    ChecksumArea before = kept.orElseThrow().area();
+    turnOff();
+    try {
+      resize.run();
+    } finally {
+      turnOn(verify, before.valuesPerPage());
+    }
+  }
+
+  /** Sectors of the largest array that fits into so many, with its checksums if it has some. */
+  long largestArray(long roomSectors) {
+    return kept.map(KeptChecksums::area)
+        .map(area ->
+            ChecksumArea.largestArray(
+                    roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
+                / SectorRange.SECTOR_BYTES)
+        .orElse(roomSectors);
+  }
+
+  /** Sectors that a member needs for the array and its checksums. */
+  long neededSectors() {
+    return kept.map(on -> on.area().end() / SectorRange.SECTOR_BYTES)
+        .orElse(parts.members().current().sizeSectors());
+  }
+
+  /** Refuses a change of the bitmap, on whose slots the area depends. */
+  void checkNone() throws ArrayException {
+    if (kept.isPresent()) {
+      throw ArrayException.failed(
+          "the checksums depend on this bitmap; mirrorctl grow %s --checksums off comes first"
+              .formatted(array.name()));
+    }
+  }
+
+  /** Takes over the marks of a slot whose node can write no more. */
+  void adopt(int slot) throws IOException {
+    if (kept.orElse(null) instanceof KeptChecksums on) {
+      on.keeper().load(slot);
+      on.keeper().replace(List.of(slot));
+    }
+  }
+
+  /** To be called before the flush after which bits are cleared. */
+  void writeMarks() throws IOException {
+    if (kept.orElse(null) instanceof KeptChecksums on) {
+      on.keeper().writeMarks();
+    }
+  }
+
+  /** The data of a range may have changed without a note. */
+  void forget(SectorRange range) {
+    kept.ifPresent(on -> on.table().forget(range));
+  }
+}

@@ -1,0 +1,151 @@
+package io.mirrorctl.core.array;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockValues;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.SortedMap;
+import java.util.TreeMap;
+
+/**
+ * What each in-sync member holds in a range, until it is closed. Its user holds the range, and a
+ * window in which no other node copies or writes.
+ *
+ * <p>Threading: one thread.
+ */
+final class Copies implements AutoCloseable {
+  private final ArrayParts parts;
+  private final SectorRange range;
+  private final Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+  private boolean isHole;
+
+  private Copies(ArrayParts parts, SectorRange range) {
+    this.parts = parts;
+    this.range = range;
+  }
+
+  /**
+   * Reads all members that hold the range. What one cannot read is mended from another, so its
+   * image is whole all the same.
+   *
+   * @param skipsHole whether there are to be no images if it is a hole on all of them
+   */
+  static Copies read(ArrayParts parts, ReadRepair repair, SectorRange range, boolean skipsHole)
+      throws IOException {
+    var copies = new Copies(parts, range);
+    boolean read = false;
+    try {
+      for (Legs.Failure failure : copies.readAll(skipsHole)) {
+        repair.readInWindow(
+            failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
+      }
+      read = true;
+      return copies;
+    } finally {
+      if (!read) {
+        copies.close();
+      }
+    }
+  }
+
+  private List<Legs.Failure> readAll(boolean skipsHole) throws IOException {
+    int length = (int) range.lengthBytes();
+    parts.gate().enter();
+    try {
+      List<Leg> legs =
+          parts.members().current().inSync().stream()
+              .filter(leg -> !parts.members().isCondemned(leg.member()))
+              .filter(leg -> leg.member().canRead(range.startBytes(), length))
+              .toList();
+      isHole =
+          skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
+      if (isHole) {
+        return List.of(); // equal, and nothing in them that could be unreadable
+      }
+      for (Leg leg : legs) {
+        images.put(leg, parts.buffers().acquire(length));
+      }
+      return Legs.run(
+          legs,
+          leg -> leg.member().read(range.startBytes(), images.get(leg).duplicate()),
+          parts.env().io());
+    } finally {
+      parts.gate().exit();
+    }
+  }
+
+  SectorRange range() {
+    return range;
+  }
+
+  /** By member; what is changed in an image stays so. */
+  Map<Leg, ByteBuffer> images() {
+    return Collections.unmodifiableMap(images);
+  }
+
+  boolean areEqual() {
+    return areEqual(List.copyOf(images.values()));
+  }
+
+  /** The same for a block of the array that lies in the range. */
+  boolean areEqualAt(long block) {
+    return areEqual(images.keySet().stream().map(leg -> blocks(leg, block, 1)).toList());
+  }
+
+  private static boolean areEqual(List<ByteBuffer> all) {
+    return all.stream().skip(1).allMatch(image -> image.equals(all.getFirst()));
+  }
+
+  /** The part of a member's image with so many blocks of the array. */
+  ByteBuffer blocks(Leg leg, long first, int count) {
+    return images
+        .get(leg)
+        .slice((int) (first * BLOCK_BYTES - range.startBytes()), count * BLOCK_BYTES);
+  }
+
+  /** The values of the whole blocks that are the same on all members. */
+  BlockValues common() {
+    if (images.isEmpty()) {
+      return isHole ? BlockValues.ofZeroes(range) : BlockValues.none(range);
+    }
+    BlockValues values = BlockValues.of(range.startBytes(), images.values().iterator().next());
+    if (!areEqual()) {
+      for (long block = values.first(); block < values.end(); block++) {
+        if (values.get(block) != BlockValues.NONE && !areEqualAt(block)) {
+          values.set(block, BlockValues.NONE);
+        }
+      }
+    }
+    return values;
+  }
+
+  /** By block, the members whose data do not have these values. */
+  SortedMap<Long, List<Leg>> contradicting(BlockValues values) {
+    SortedMap<Long, List<Leg>> wrong = new TreeMap<>();
+    if (values.isEmpty()) {
+      return wrong;
+    }
+    images.forEach((leg, image) -> {
+      BlockValues own = BlockValues.of(range.startBytes(), image);
+      for (long block = own.first(); block < own.end(); block++) {
+        if (values.contradicts(own, block)) {
+          wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);
+        }
+      }
+    });
+    return wrong;
+  }
+
+  @Override
+  public void close() {
+    images.values().forEach(parts.buffers()::release);
+    images.clear();
+  }
+}

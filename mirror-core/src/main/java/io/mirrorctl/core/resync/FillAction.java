@@ -1,0 +1,130 @@
+package io.mirrorctl.core.resync;
+
+import io.mirrorctl.core.array.ChecksumWork;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Makes the checksums that an array lacks from its data, in passes from its start to its end. It
+ * gives way to all other actions, and goes on where it was.
+ *
+ * <p>Threading: one thread; {@link #isDue} and {@link #progress} from any.
+ */
+final class FillAction implements SyncThread.Action {
+  static final String NAME = "checksums";
+
+  /** After so long, other nodes get their turn: they cannot ask for it. */
+  private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
+
+  /**
+   * Between two passes over a shared array, where each write leaves a page to fill; and after an
+   * error.
+   */
+  private static final long REST_NANOS = TimeUnit.SECONDS.toNanos(30);
+
+  private final Scrubbing scrubbing;
+  private final ChecksumWork work;
+  private final boolean isShared;
+  private final Pace pace;
+  private final SyncThread thread;
+  private final Env env;
+  private volatile long position;
+  private volatile long restsUntil;
+
+  FillAction(MirrorArray array, boolean isShared, SyncThread thread, Env env) {
+    this.scrubbing = array.scrubbing();
+    this.work = array.checksums().work();
+    this.isShared = isShared;
+    this.pace = new Pace(env, array::clientRequests);
+    this.thread = thread;
+    this.env = env;
+    this.restsUntil = env.ticker().read();
+  }
+
+  @Override
+  public SyncProgress progress(boolean paused) {
+    return new SyncProgress(
+        NAME, position, scrubbing.sizeSectors(), pace.bytesPerSecond(), paused, 0);
+  }
+
+  /** Whether there is something to fill now. Waits for nothing. */
+  boolean isDue() {
+    return env.ticker().read() - restsUntil >= 0 && work.unfilled(0, 1).isPresent();
+  }
+
+  /** Nothing is filled for a while. */
+  void rest() {
+    restsUntil = env.ticker().read() + REST_NANOS;
+  }
+
+  /** Goes on until the end of the array, or until it has to give way. */
+  void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
+    Windows windows = thread.windows(permit, this::ahead);
+    try {
+      if (fill(permit, windows)) {
+        position = 0;
+        if (isShared) {
+          rest();
+        }
+      }
+    } finally {
+      position = work.startOfPage(position); // a shared array keeps no part of a page
+      windows.leave();
+    }
+  }
+
+  private boolean fill(ClusterPort.Permit permit, Windows windows)
+      throws IOException, InterruptedException {
+    long began = env.ticker().read();
+    long first = work.unfilled(position, 1).map(SectorRange::start).orElse(position);
+    for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
+      List<SectorRange> batch = windows.enter(next);
+      var _ = Side.bySide(batch, scrubbing::fill, env);
+      position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
+      work.checkpoint();
+      SyncSpeed limits = thread.speed();
+      long rest = pace.restAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
+      boolean goesOn = thread.rest(windows.rest(rest, position), limits, false, permit);
+      boolean isOver =
+          isShared
+              && env.ticker().read() - began > TURN_NANOS
+              && work.startOfPage(position) > first;
+      if (!goesOn || isOver || thread.isOtherWaiting() || permit.isWanted() || thread.makesWay()) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** The next ranges, adjoining. */
+  private List<SectorRange> batch() {
+    List<SectorRange> batch = new ArrayList<>();
+    long at = position;
+    while (batch.size() < SyncThread.PARALLEL) {
+      Optional<SectorRange> unfilled = work.unfilled(at, 1);
+      if (unfilled.isEmpty() || (!batch.isEmpty() && unfilled.get().start() != at)) {
+        break;
+      }
+      SectorRange next = scrubbing.next(unfilled.get().start());
+      if (next.isEmpty()) {
+        break;
+      }
+      batch.add(next);
+      at = next.end();
+    }
+    return batch;
+  }
+
+  private Optional<SectorRange> ahead(long from, long sectors) {
+    return work.unfilled(from, sectors)
+        .flatMap(range -> scrubbing.ahead(range.start(), Math.min(sectors, range.length())));
+  }
+}
