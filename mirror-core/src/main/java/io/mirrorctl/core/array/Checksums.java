@@ -378,6 +378,18 @@ public final class Checksums {
     }
   }
 
+  /** As {@link ChecksumKeeper#copyFrom}; the label comes last. */
+  int copyFrom(int page) throws IOException {
+    if (!(kept.orElse(null) instanceof KeptChecksums on)) {
+      return -1;
+    }
+    int next = on.keeper().copyFrom(page);
+    if (next < 0) {
+      on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+    }
+    return next;
+  }
+
   /** To be called before the flush after which bits are cleared. */
   void writeMarks() throws IOException {
     if (kept.orElse(null) instanceof KeptChecksums on) {

@@ -258,11 +258,10 @@ public final class SyncPass {
    * @return whether a part is left: {@link #finish} has to wait
    */
   public boolean copyChecksums() throws IOException {
-    Optional<KeptChecksums> kept = checksums.kept();
-    if (kept.isEmpty() || action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
+    if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
       return false;
     }
-    checksumPage = kept.get().keeper().copyFrom(checksumPage);
+    checksumPage = checksums.copyFrom(checksumPage);
     return checksumPage >= 0;
   }
 

@@ -248,8 +248,8 @@ class WrongDataTest {
   void aPartOfABlockIsVerifiedIfAllReadsAre() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
-      mirror.array().checksums().turnOn(Checksums.Verify.ALL);
       rot(readerOf(mirror, disks, 0), 5, 1);
+      mirror.array().checksums().turnOn(Checksums.Verify.ALL);
 
       assertThat(read(mirror, 5 * BLOCK + 900, 200))
           .isEqualTo(Arrays.copyOfRange(fifth(), 900, 1100));
