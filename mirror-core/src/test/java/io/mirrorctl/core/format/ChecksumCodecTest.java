@@ -1,0 +1,107 @@
+package io.mirrorctl.core.format;
+
+import static java.nio.charset.StandardCharsets.US_ASCII;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.hash.Hashing;
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.UUID;
+import java.util.function.Consumer;
+import org.junit.jupiter.api.Test;
+
+/** The bytes here are written by hand from docs/reference/formats.md. */
+class ChecksumCodecTest {
+  private static final UUID ARRAY = Samples.ARRAY;
+  private static final long BYTES = 200_000_000_512L;
+  private static final ChecksumArea AREA = new ChecksumArea(BYTES, 4, 1000);
+
+  private static ByteBuffer byHand(String magic, Consumer<ByteBuffer> fields) {
+    ByteBuffer block = ByteBuffer.allocate(4096);
+    block.put(0, magic.getBytes(US_ASCII));
+    block.putLong(24, ARRAY.getMostSignificantBits()).putLong(32, ARRAY.getLeastSignificantBits());
+    fields.accept(block.order(ByteOrder.LITTLE_ENDIAN).putInt(16, 1));
+    return block.putInt(20, Hashing.crc32c().hashBytes(block.array()).asInt());
+  }
+
+  private static ByteBuffer encoded(Consumer<ByteBuffer> encoder) {
+    ByteBuffer block = ByteBuffer.allocate(4096);
+    Arrays.fill(block.array(), (byte) 0xA5); // what a pooled buffer may hold
+    encoder.accept(block);
+    return block;
+  }
+
+  private static ByteBuffer page() {
+    return byHand(
+        "MirrorSumsValue\n", b -> b.putLong(40, 7).putLong(48, 3).putInt(96, 11).putInt(104, -2));
+  }
+
+  @Test
+  void theBlocksLieAfterTheData() {
+    long label = 200_000_004_096L;
+    assertThat(ChecksumArea.labelAt(BYTES)).isEqualTo(label);
+    assertThat(AREA.pages()).isEqualTo(48_829);
+    assertThat(AREA.marksAt(1, 1)).isEqualTo(label + (1 + 2 + 1) * 4096);
+    assertThat(AREA.pageAt(7)).isEqualTo(label + (1 + 4 * 2 + 7) * 4096);
+    assertThat(AREA.end()).isEqualTo(label + (1 + 4 * 2 + 48_829) * 4096L);
+  }
+
+  @Test
+  void theLabelIsOnlyThatOfItsArraysSizeAndSlots() {
+    ByteBuffer bytes =
+        byHand(
+            "MirrorSumsLabel\n",
+            b -> b.putLong(40, BYTES).putInt(48, 4).putInt(52, 1000).putInt(56, 1));
+    var label = new Label(AREA, true);
+
+    assertThat(encoded(b -> ChecksumCodec.encodeLabel(b, ARRAY, label))).isEqualTo(bytes);
+    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES, 4)).hasValue(label);
+    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES + 512, 4)).isEmpty();
+    assertThat(ChecksumCodec.label(bytes, ARRAY, BYTES, 1)).isEmpty();
+  }
+
+  @Test
+  void marksAreOnlyThoseOfTheirPlace() {
+    ByteBuffer bytes =
+        byHand(
+            "MirrorSumsMarks\n",
+            b -> b.putLong(40, 1).putLong(48, 2).put(97, (byte) 2).put(4095, (byte) 0x80));
+    var marks = new BitSet();
+    marks.set(9);
+    marks.set(31_999);
+
+    assertThat(encoded(b -> ChecksumCodec.encodeMarks(b, ARRAY, 2, 1, marks))).isEqualTo(bytes);
+    assertThat(ChecksumCodec.marks(bytes, ARRAY, 2, 1)).hasValue(marks);
+    assertThat(ChecksumCodec.marks(bytes, ARRAY, 1, 1)).isEmpty();
+    assertThat(ChecksumCodec.marks(bytes, ARRAY, 2, 0)).isEmpty();
+  }
+
+  @Test
+  void aPageIsOnlyThatOfItsPlaceAndArray() {
+    var page = new Page(3, ImmutableIntArray.of(11, 0, -2));
+
+    assertThat(encoded(b -> ChecksumCodec.encodePage(b, ARRAY, 7, page))).isEqualTo(page());
+    Page read = ChecksumCodec.page(page(), ARRAY, 7).orElseThrow();
+    assertThat(read.number()).isEqualTo(3);
+    assertThat(read.values().subArray(0, 4).asList()).containsExactly(11, 0, -2, 0);
+    assertThat(ChecksumCodec.page(page(), ARRAY, 8)).isEmpty();
+    assertThat(ChecksumCodec.page(page(), new UUID(1, 2), 7)).isEmpty();
+  }
+
+  @Test
+  void noChangedByteAndNoLaterVersionPasses() {
+    ByteBuffer bytes = page();
+    for (int at = 0; at < 4096; at++) {
+      bytes.array()[at] ^= 1;
+      assertThat(ChecksumCodec.page(bytes, ARRAY, 7)).as("byte %d", at).isEmpty();
+      bytes.array()[at] ^= 1;
+    }
+    assertThat(ChecksumCodec.page(byHand("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
+        .isEmpty();
+  }
+}
