@@ -18,8 +18,6 @@ import java.util.Optional;
  * <p>Threading: any thread. Only {@link #verify} waits.
  */
 final class ChecksumRequests {
-  private static final Runnable NOTHING = () -> {};
-
   private final ArrayParts parts;
   private final Checksums checksums;
 
@@ -36,7 +34,7 @@ final class ChecksumRequests {
   Runnable writing(long offset, ByteBuffer data) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
-      return NOTHING;
+      return () -> {};
     }
     return parts.cluster().isShared()
         ? marking(kept, SectorRange.coveringBytes(offset, data.remaining()))
@@ -47,7 +45,7 @@ final class ChecksumRequests {
   Runnable zeroing(SectorRange range) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
-      return NOTHING;
+      return () -> {};
     }
     return parts.cluster().isShared()
         ? marking(kept, range)

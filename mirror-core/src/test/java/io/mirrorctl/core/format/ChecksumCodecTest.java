@@ -95,11 +95,10 @@ class ChecksumCodecTest {
 
   @Test
   void noChangedByteAndNoLaterVersionPasses() {
-    ByteBuffer bytes = page();
     for (int at = 0; at < 4096; at++) {
-      bytes.array()[at] ^= 1;
+      ByteBuffer bytes = page();
+      bytes.put(at, (byte) (bytes.get(at) ^ 1));
       assertThat(ChecksumCodec.page(bytes, ARRAY, 7)).as("byte %d", at).isEmpty();
-      bytes.array()[at] ^= 1;
     }
     assertThat(ChecksumCodec.page(byHand("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
         .isEmpty();
