@@ -4,7 +4,6 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.UnfinishedWriteException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.RedoArea;
@@ -79,7 +78,7 @@ final class AtomicWrites {
               .formatted(array.name(), length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
-    try (var _ = ranges.acquire(SectorRange.coveringBytes(start, span), place.range())) {
+    try (var _ = ranges.acquire(AlignedRequests.blocks(start, span), place.range())) {
       data.checkNotStopping();
       if (!redo.area().equals(Optional.of(area))) { // it was given back, and may be elsewhere now
         throw missing();

@@ -57,7 +57,7 @@ final class ChecksumKeeper {
   private record Epoch(long events, long losses) {}
 
   /**
-   * @param changingPages keeps those out that read pages for the cache
+   * @param changingPages keeps those out that judge by pages
    * @param isClearable whether bits of the bitmap may be cleared now
    */
   ChecksumKeeper(

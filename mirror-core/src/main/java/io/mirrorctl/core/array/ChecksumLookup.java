@@ -12,10 +12,10 @@ import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.BitSet;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 
@@ -78,13 +78,24 @@ final class ChecksumLookup {
 
   /** The values of a range, from the cache if it has them. */
   BlockValues expected(SectorRange range) throws IOException {
+    return expected(range, false);
+  }
+
+  /**
+   * The same. It does not wait for pages that are being written, which the cache gets afterwards.
+   *
+   * @param forClient whether members that are slow are left out
+   */
+  BlockValues expected(SectorRange range, boolean forClient) throws IOException {
     Optional<BlockValues> cached = cached(range);
     if (cached.isPresent()) {
       return cached.get();
     }
     long began = parts.env().ticker().read();
     pausedUntil = began + SHORTEST_PAUSE_NANOS;
-    BlockValues values = read(range, isFollowed(range) ? READ_AHEAD : 1);
+    Map<Integer, Page> pages = read(range, isFollowed(range) ? READ_AHEAD : 1, forClient);
+    pages.replaceAll(table::cacheIfAbsent);
+    BlockValues values = counting(range, table.valuesOf(range, pages));
     pausedUntil =
         began + Math.max(SHORTEST_PAUSE_NANOS, SHARE * (parts.env().ticker().read() - began));
     return values;
@@ -103,9 +114,16 @@ final class ChecksumLookup {
     } else if (parts.cluster().isShared()) {
       written.addAll(writtenByOthers(range));
     }
-    BlockValues values = read(range, 1);
-    written.forEach(values::drop);
-    return values;
+    readingPages.lock();
+    try {
+      Map<Integer, Page> pages = read(range, 1, false);
+      pages.forEach(table::cache);
+      BlockValues values = counting(range, table.valuesOf(range, pages));
+      written.forEach(values::drop);
+      return values;
+    } finally {
+      readingPages.unlock();
+    }
   }
 
   /** Bits first: a sweep between the two reads would hide a write the other way round. */
@@ -145,27 +163,22 @@ final class ChecksumLookup {
     return marked;
   }
 
-  private BlockValues read(SectorRange range, int atLeast) throws IOException {
+  private Map<Integer, Page> read(SectorRange range, int atLeast, boolean quickly)
+      throws IOException {
     int first = area.firstPage(range);
     int end = Math.min(area.pages(), Math.max(area.endPage(range), first + atLeast));
-    Map<Integer, Page> pages = new HashMap<>();
-    readingPages.lock();
-    try {
-      for (int page = first; page < end; ) {
-        int count = Math.min(ChecksumStorage.MOST_BLOCKS, end - page);
-        for (ChecksumStorage.Found found : storage.readPages(page, count)) {
-          pages.put(page, found.newest());
-          table.cache(page, found.newest());
-          if (found.isDamaged() && parts.members().current().isComplete()) {
-            table.rewrite(page);
-          }
-          page++;
+    Map<Integer, Page> pages = new TreeMap<>();
+    for (int page = first; page < end; ) {
+      int count = Math.min(ChecksumStorage.MOST_BLOCKS, end - page);
+      for (ChecksumStorage.Found found : storage.readPages(page, count, quickly)) {
+        pages.put(page, found.newest());
+        if (found.isDamaged() && parts.members().current().isComplete()) {
+          table.rewrite(page);
         }
+        page++;
       }
-      return counting(range, table.valuesOf(range, pages));
-    } finally {
-      readingPages.unlock();
     }
+    return pages;
   }
 
   /**
@@ -173,7 +186,7 @@ final class ChecksumLookup {
    * everywhere after a failed flush. Asked last, as the copy of a chunk forgets its values before
    * the chunk is no longer needed.
    */
-  private BlockValues counting(SectorRange range, BlockValues values) {
+  BlockValues counting(SectorRange range, BlockValues values) {
     WriteIntentBitmap bitmap = parts.bitmap().get();
     SectorRange inside = inside(range);
     if (parts.writes().isDoubtful()) {

@@ -123,7 +123,7 @@ final class ChecksumRequests {
     SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
     BlockValues values =
         readsPages(kept, range)
-            ? kept.lookup().expected(range)
+            ? kept.lookup().expected(range, true)
             : kept.lookup().cached(range).orElse(BlockValues.EMPTY);
     return values.contradicts(offset, data)
         || (needsMore(offset, data.remaining()) && !values.isEmpty());

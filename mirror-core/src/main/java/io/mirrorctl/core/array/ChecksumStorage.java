@@ -67,8 +67,8 @@ final class ChecksumStorage {
     }
   }
 
-  /** The label that any in-sync member has; needs no running array. */
-  static Optional<Label> findLabel(ArrayParts parts, UUID uuid, int slots) {
+  /** The label of each in-sync member that has one; needs no running array. */
+  static List<Label> labels(ArrayParts parts, UUID uuid, int slots) {
     MemberSet set = parts.members().current();
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelAt(bytes);
@@ -79,7 +79,7 @@ final class ChecksumStorage {
               leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
           .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
           .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
-          .findFirst();
+          .toList();
     } finally {
       parts.buffers().release(block);
     }
@@ -107,9 +107,19 @@ final class ChecksumStorage {
 
   /** Reads at most {@link #MOST_BLOCKS} pages. */
   List<Found> readPages(int first, int count) throws IOException {
+    return readPages(first, count, false);
+  }
+
+  /**
+   * The same.
+   *
+   * @param quickly whether members that are slow may be left out: the pages may be old then
+   */
+  List<Found> readPages(int first, int count, boolean quickly) throws IOException {
     return read(
         _ -> area.pageAt(first),
         count,
+        quickly,
         images -> {
           List<Found> found = new ArrayList<>();
           for (int i = 0; i < count; i++) {
@@ -226,50 +236,79 @@ final class ChecksumStorage {
         .toList();
   }
 
-  /**
-   * Reads blocks from all in-sync members.
-   *
-   * @param place bytes from the start of a member's data
-   * @param use gets an empty image for a member that cannot read the place
-   */
   private <T> T read(
       Function<Member, Long> place, int count, Function<List<Optional<ByteBuffer>>, T> use)
       throws IOException {
+    return read(place, count, false, use);
+  }
+
+  /**
+   * Reads blocks from all in-sync members. A member that is gone is condemned, but nobody waits
+   * until that is recorded: the caller may have the token.
+   *
+   * @param place bytes from the start of a member's data
+   * @param quickly whether members that are slow just now, or write-mostly, may be left out
+   * @param use gets an empty image for a member that cannot read the place
+   */
+  private <T> T read(
+      Function<Member, Long> place,
+      int count,
+      boolean quickly,
+      Function<List<Optional<ByteBuffer>>, T> use)
+      throws IOException {
     Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
     try {
-      List<Legs.Failure> failures;
-      parts.gate().enter();
-      try {
-        for (Leg leg : parts.members().current().inSync()) {
-          if (!parts.members().isCondemned(leg.member())) {
-            images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
-          }
-        }
-        failures =
-            Legs.run(
-                List.copyOf(images.keySet()),
-                leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate()),
-                parts.env().io());
-      } finally {
-        parts.gate().exit();
-      }
-      for (Legs.Failure failure : failures) {
-        if (!isOfPlace(failure) && !parts.writes().lose(failure) && !failure.isLossOnly()) {
-          throw failure.cause();
+      List<Optional<ByteBuffer>> copies = new ArrayList<>();
+      Optional<IOException> gone = Optional.empty();
+      List<Legs.Failure> failures = readInto(images, place, count, quickly);
+      for (Leg leg : images.keySet()) {
+        Legs.Failure failure =
+            failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
+        if (failure == null) {
+          copies.add(Optional.of(images.get(leg)));
+        } else if (!(failure.cause() instanceof LateException) && isOfPlace(failure)) {
+          copies.add(Optional.empty());
+        } else if (!(failure.cause() instanceof LateException) && !parts.writes().lose(failure)) {
+          gone = Optional.of(failure.cause());
         }
       }
-      if (!failures.stream().allMatch(ChecksumStorage::isOfPlace)) {
-        parts.members().awaitSettled();
-        return read(place, count, use);
+      if (!copies.isEmpty()) {
+        return use.apply(copies);
       }
-      return use.apply(
-          images.keySet().stream()
-              .map(leg ->
-                  Optional.of(images.get(leg))
-                      .filter(_ -> failures.stream().noneMatch(one -> one.leg().equals(leg))))
-              .toList());
+      if (!quickly) {
+        throw gone.orElseGet(() -> new DeviceException(IoFailure.GONE, "no member can be read"));
+      }
     } finally {
       images.values().forEach(parts.buffers()::release);
+    }
+    return read(place, count, false, use);
+  }
+
+  private List<Legs.Failure> readInto(
+      Map<Leg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
+      throws IOException {
+    parts.gate().enter();
+    try {
+      for (Leg leg : parts.members().current().inSync()) {
+        Member member = leg.member();
+        boolean isSlow = member.isWriteMostly() || member.isLagging();
+        if (!parts.members().isCondemned(member) && !(quickly && isSlow)) {
+          images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
+        }
+      }
+      return Legs.run(
+          List.copyOf(images.keySet()),
+          leg -> {
+            Member member = leg.member();
+            if (quickly && images.size() > 1) {
+              member.readInTime(place.apply(member), images.get(leg).duplicate());
+            } else {
+              member.read(place.apply(member), images.get(leg).duplicate());
+            }
+          },
+          parts.env().io());
+    } finally {
+      parts.gate().exit();
     }
   }
 

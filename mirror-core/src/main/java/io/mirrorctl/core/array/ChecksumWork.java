@@ -4,11 +4,15 @@ import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.BitSet;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
@@ -24,6 +28,8 @@ import java.util.function.IntPredicate;
  * <p>Threading: one thread for turns, another one for {@link #tick}; the rest from any.
  */
 public final class ChecksumWork {
+  private static final System.Logger LOG = System.getLogger(ChecksumWork.class.getName());
+
   /** Of the time between two ticks, storing takes this part beside clients. */
   private static final int SHARE = 20;
 
@@ -34,7 +40,7 @@ public final class ChecksumWork {
   private final Checksums checksums;
 
   /** Pages that got values from the data in this turn, and are not stored; guarded by itself. */
-  private final BitSet learnt = new BitSet();
+  private final Set<Integer> learnt = new HashSet<>();
 
   /** The marks of other nodes as last seen, by the index of their block; guarded by itself. */
   private final Map<Integer, BitSet> othersMarks = new HashMap<>();
@@ -110,11 +116,10 @@ public final class ChecksumWork {
    * @param before what was expected there
    */
   void learn(KeptChecksums kept, SectorRange range, BlockValues read, BlockValues before) {
-    SectorRange inside = range.intersection(SectorRange.coveringBytes(0, kept.area().arrayBytes()));
-    if (kept.keeper().mayStore() && !parts.bitmap().get().isAnyNeeded(inside)) {
-      BitSet pages = kept.table().learn(read, before);
+    if (kept.keeper().mayStore()) {
+      Set<Integer> pages = kept.table().learn(kept.lookup().counting(range, read), before);
       synchronized (learnt) {
-        learnt.or(pages);
+        learnt.addAll(pages);
       }
     }
   }
@@ -124,7 +129,7 @@ public final class ChecksumWork {
     KeptChecksums kept = checksums.kept().orElse(null);
     boolean isMuch;
     synchronized (learnt) {
-      isMuch = learnt.cardinality() >= ChecksumStorage.MOST_BLOCKS;
+      isMuch = learnt.size() >= ChecksumStorage.MOST_BLOCKS;
     }
     if (kept != null && (isMuch || (parts.cluster().isShared() && kept.table().isCrowded()))) {
       storeLearnt(kept);
@@ -146,12 +151,12 @@ public final class ChecksumWork {
   }
 
   private void storeLearnt(KeptChecksums kept) throws IOException {
-    BitSet pages;
+    Set<Integer> pages;
     synchronized (learnt) {
-      pages = (BitSet) learnt.clone();
+      pages = Set.copyOf(learnt);
       learnt.clear();
     }
-    kept.keeper().store(page -> parts.cluster().isShared() || pages.get(page), Long.MAX_VALUE);
+    kept.keeper().store(page -> parts.cluster().isShared() || pages.contains(page), Long.MAX_VALUE);
   }
 
   /**
@@ -178,16 +183,20 @@ public final class ChecksumWork {
     wake();
   }
 
-  /** To be called when no client and no turn is left. */
-  void stop() throws IOException {
+  /** To be called when no client and no turn is left. If it fails, pages stay marked. */
+  void stop() {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return;
     }
-    if (!parts.cluster().isShared()) {
-      kept.keeper().store(_ -> true, STOP_NANOS);
+    try {
+      if (!parts.cluster().isShared()) {
+        kept.keeper().store(_ -> true, STOP_NANOS);
+      }
+      kept.keeper().writeMarks();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "some checksums are made anew at the next start: {0}", e.getMessage());
     }
-    kept.keeper().writeMarks();
   }
 
   /** For {@link #coveredBytes} only. */
@@ -210,11 +219,10 @@ public final class ChecksumWork {
       othersMarks.forEach((index, marks) ->
           marks.stream().forEach(mark -> unknown.set(index * MARKS_PER_BLOCK + mark)));
     }
-    long uncovered =
-        unknown.stream()
-            .filter(page -> page < kept.area().pages())
-            .mapToLong(page -> kept.area().rangeOf(page).lengthBytes())
-            .sum();
-    return unknown.cardinality() >= kept.area().pages() ? 0 : kept.area().arrayBytes() - uncovered;
+    ChecksumArea area = kept.area();
+    int last = area.pages() - 1;
+    long pageBytes = (long) area.valuesPerPage() * ChecksumArea.BLOCK_BYTES;
+    long inLast = unknown.get(last) ? 0 : area.arrayBytes() - last * pageBytes;
+    return (last - unknown.get(0, last).cardinality()) * pageBytes + inLast;
   }
 }

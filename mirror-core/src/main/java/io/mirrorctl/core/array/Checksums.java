@@ -103,6 +103,10 @@ public final class Checksums {
     return IntStream.range(0, slots()).filter(s -> s != parts.cluster().slot()).boxed().toList();
   }
 
+  private Optional<Label> findLabel() {
+    return ChecksumStorage.labels(parts, uuid, slots()).stream().findFirst();
+  }
+
   private KeptChecksums keep(ChecksumArea area) {
     return KeptChecksums.of(area, parts, repair, array, uuid, wrongData);
   }
@@ -116,18 +120,14 @@ public final class Checksums {
   Optional<Label> find(boolean count) throws IOException {
     boolean mayBeWritten = array.isReadOnly() && array.kind() == BitmapKind.CLUSTERED;
     Optional<Label> label =
-        array.kind() == BitmapKind.NONE || mayBeWritten
-            ? Optional.empty()
-            : ChecksumStorage.findLabel(parts, uuid, slots());
+        array.kind() == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
     if (count && label.isEmpty() && !parts.cluster().otherSlots().isEmpty()) {
       throw ArrayException.failed(
           "other nodes keep checksums of the array, and no disk has a readable label of them; stop"
               + " it on all nodes, and assemble it again");
     }
     Optional<Label> counting = label.filter(_ -> count);
-    if (counting.isPresent() || parts.cluster().otherSlots().isEmpty()) {
-      parts.cluster().keepsChecksums(counting.isPresent());
-    }
+    parts.cluster().keepsChecksums(counting.isPresent());
     superblocks.keepsChecksums(counting.map(Label::area));
     return label;
   }
@@ -173,8 +173,14 @@ public final class Checksums {
     kept = Optional.of(on);
   }
 
+  /** A disk that was away or a spare when they were turned off does not bring them back. */
   private String renew(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
+    if (ChecksumStorage.labels(parts, uuid, slots()).size()
+        < parts.members().current().inSync().size()) {
+      keep(label.area()).storage().writeLabel(Optional.empty());
+      return "checksums are off, as only some disks had them; " + howToTurnOn();
+    }
     try {
       checkRoom(label.area());
       start(label.area(), label.verifiesAll() ? Verify.ALL : Verify.CACHED);
@@ -295,8 +301,7 @@ public final class Checksums {
   /** Writes are marked until no superblock says that checksums count. */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
-        kept.map(KeptChecksums::area)
-            .or(() -> ChecksumStorage.findLabel(parts, uuid, slots()).map(Label::area));
+        kept.map(KeptChecksums::area).or(() -> findLabel().map(Label::area));
     if (area.isEmpty()) {
       return;
     }
@@ -372,7 +377,8 @@ public final class Checksums {
 
   /** Takes over the marks of a slot whose node can write no more. */
   void adopt(int slot) throws IOException {
-    if (kept.orElse(null) instanceof KeptChecksums on) {
+    KeptChecksums on = kept.orElse(null);
+    if (on != null) {
       on.keeper().load(slot);
       on.keeper().replace(List.of(slot));
     }
@@ -380,7 +386,8 @@ public final class Checksums {
 
   /** As {@link ChecksumKeeper#copyFrom}; the label comes last. */
   int copyFrom(int page) throws IOException {
-    if (!(kept.orElse(null) instanceof KeptChecksums on)) {
+    KeptChecksums on = kept.orElse(null);
+    if (on == null) {
       return -1;
     }
     int next = on.keeper().copyFrom(page);
@@ -392,7 +399,8 @@ public final class Checksums {
 
   /** To be called before the flush after which bits are cleared. */
   void writeMarks() throws IOException {
-    if (kept.orElse(null) instanceof KeptChecksums on) {
+    KeptChecksums on = kept.orElse(null);
+    if (on != null) {
       on.keeper().writeMarks();
     }
   }

@@ -140,7 +140,8 @@ public final class Scrubbing {
   public List<Mismatch> fill(SectorRange range) throws IOException {
     try (var _ = ranges.acquire(range)) {
       List<Mismatch> mismatches = List.of();
-      if (checksums.kept().orElse(null) instanceof KeptChecksums kept) {
+      KeptChecksums kept = checksums.kept().orElse(null);
+      if (kept != null) {
         try {
           mismatches = checkParts(range, new Correction.Mend());
         } catch (DeviceException e) {

@@ -10,9 +10,11 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.util.BitSet;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
@@ -63,6 +65,10 @@ public final class ChecksumTable {
     for (long block = written.first(); block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
+      if (isCrowded() && marked.get(page) && !notes.containsKey(page)) {
+        block = start + area.valuesPerPage(); // the room is for notes that can be stored
+        continue;
+      }
       PageNotes own = open(page);
       int before = own.bytes();
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
@@ -83,8 +89,8 @@ public final class ChecksumTable {
    * @param before what the table said when the data were as they are
    * @return the pages that got notes
    */
-  public synchronized BitSet learn(BlockValues read, BlockValues before) {
-    var pages = new BitSet();
+  public synchronized Set<Integer> learn(BlockValues read, BlockValues before) {
+    var pages = new HashSet<Integer>();
     for (long block = read.first(); block < Math.min(read.end(), area.blocks()); block++) {
       int page = area.pageOf(block);
       int index = (int) (block % area.valuesPerPage());
@@ -93,7 +99,7 @@ public final class ChecksumTable {
         int bytes = own.bytes();
         own.put(index, read.get(block));
         noted(page, own, bytes);
-        pages.set(page);
+        pages.add(page);
       }
     }
     return pages;
@@ -230,6 +236,13 @@ public final class ChecksumTable {
     if (cache.size() > budgetBytes / BLOCK_BYTES) {
       cache.pollFirstEntry();
     }
+  }
+
+  /** The members had this page a moment ago; returns it, or what the cache has got meanwhile. */
+  public synchronized Page cacheIfAbsent(int index, Page page) {
+    Page newest = cache.getOrDefault(index, page);
+    cache(index, newest);
+    return newest;
   }
 
   /** The pages on the members may have changed. */

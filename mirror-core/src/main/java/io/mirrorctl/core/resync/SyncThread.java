@@ -277,7 +277,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   private boolean isFillDue() {
-    return !array.sync().isHeld() && fill.isDue() && isDone();
+    return !array.sync().isHeld() && isDone() && fill.isDue();
   }
 
   /** Whether the making of checksums has to make way. */

@@ -137,6 +137,44 @@ class ChecksumsTest {
   }
 
   @Test
+  void aDiskThatWasAwayDoesNotTurnThemOnAgain() throws IOException {
+    List<SimDisk> disks = covered(2);
+    try (LocalMirror mirror = assemble(disks)) {
+      mirror.array().members().fail("disk0");
+      mirror.array().checksums().turnOff();
+      mirror.array().members().reAdd("disk0");
+      awaitInSync(mirror);
+    }
+    disks = reopen(disks);
+    try (LocalMirror mirror = assemble(disks)) {
+      assertThat(mirror.array().checksums().status()).isEmpty();
+    }
+    try (LocalMirror mirror = assemble(reopen(disks))) {
+      assertThat(mirror.array().notices()).isEmpty();
+    }
+  }
+
+  @Test
+  void aStopFlushesTheDataAlsoIfNoPageCanBeWritten() throws IOException {
+    List<SimDisk> disks = covered(2);
+    LocalMirror mirror = assemble(disks);
+    write(mirror, 0, 7, BLOCK);
+    for (SimDisk disk : disks) {
+      disk.inject(
+          SimFault.writes(
+              ArrayRig.onDisk(disk, ChecksumRig.AREA.pageAt(0), BLOCK), IoFailure.NO_SPACE));
+    }
+    mirror.close();
+
+    assertThat(mirror.array().hasKeptAll()).isTrue();
+    disks = reopen(disks);
+    disks.forEach(SimDisk::heal);
+    try (LocalMirror again = assemble(disks)) {
+      assertCovered(again, disks.get(0));
+    }
+  }
+
+  @Test
   void theyMoveWhenTheArrayGrowsAndShrinks() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {

@@ -20,7 +20,9 @@ import static io.mirrorctl.core.array.ChecksumRig.scrub;
 import static io.mirrorctl.core.array.ChecksumRig.status;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
 
+import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.core.array.Scrubbing.Correction;
@@ -28,13 +30,16 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -283,6 +288,52 @@ class WrongDataTest {
     }
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(scrub(mirror, new Correction.Off()).checksumErrorSectors()).isEqualTo(SIZE / 512);
+    }
+  }
+
+  /** The atomic write reads its block, of which another sector is on one disk only just then. */
+  @Test
+  void aWriteUnderWayBesideAnAtomicOneIsNoWrongData() throws Exception {
+    List<SimDisk> disks = covered(2);
+    try (LocalMirror mirror = assemble(disks)) {
+      mirror.array().redo().create(true, BLOCK);
+      mirror.array().checksums().turnOn(Checksums.Verify.ALL);
+      long sector = dataStart(disks.get(1)) + 1024;
+      var other =
+          new FutureTask<Void>(() -> {
+            write(mirror, 1024, 7, 512);
+            return null;
+          });
+      var atomic =
+          new FutureTask<Void>(() -> {
+            mirror.device().writeAtomically(0, ArrayRig.filled(8, 512));
+            return null;
+          });
+      try (var stuck = new StuckDisk(disks.get(1), operation -> operation.offset() == sector)) {
+        Thread.ofPlatform().start(other);
+        await()
+            .atMost(GiveUp.AFTER)
+            .until(() -> stuck.stuck() > 0 && data(disks.get(0))[1024] == 7);
+        Thread waiting = Thread.ofPlatform().start(atomic);
+        await()
+            .atMost(GiveUp.AFTER)
+            .until(() -> atomic.isDone() || waiting.getState() == Thread.State.WAITING);
+      }
+      other.get();
+      atomic.get();
+
+      assertThat(status(mirror).wrongBlocks()).isEmpty();
+      ArrayRig.assertEqualData(disks.get(0), disks.get(1));
+    }
+  }
+
+  @Test
+  void aWriteMostlyDiskThatHangsKeepsNoReadWaiting() throws IOException {
+    List<SimDisk> disks = covered(2);
+    ArrayRig.rewrite(disks.get(1), superblock -> superblock.devflags(Superblock.WRITE_MOSTLY));
+    try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withDiskTimeout(Duration.ZERO), disks);
+        var _ = StuckDisk.all(disks.get(1))) {
+      assertThat(read(mirror, 0, SIZE)).isEqualTo(content());
     }
   }
 
