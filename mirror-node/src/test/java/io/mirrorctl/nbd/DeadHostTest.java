@@ -31,8 +31,7 @@ class DeadHostTest {
       var _ = node.assemble("vol", a.toString(), b.toString());
       var uri = new NbdUri(false, node.serveNbd(host.near() + ":0"), "vol", Optional.empty());
       try (NbdDevice _ =
-          host.call(
-              () -> NbdDevice.attach(uri, NbdClientConfig.DEFAULT, H1, false, Env.system()))) {
+          host.call(env -> NbdDevice.attach(uri, NbdClientConfig.DEFAULT, H1, false, env))) {
         assertThatThrownBy(() -> node.stop("vol"))
             .hasMessageContaining("h1 has it attached")
             .hasMessageContaining("If h1 is dead, try again");

@@ -60,6 +60,10 @@ final class FencedServer implements Closeable {
   }
 
   FencedServer start() throws IOException {
+    return start(Env.system());
+  }
+
+  FencedServer start(Env env) throws IOException {
     NodeFences fences =
         NodeFences.load(state, storage, anonymousWriters, Ticker.systemTicker(), limit);
     var exports = new NbdExports();
@@ -67,7 +71,7 @@ final class FencedServer implements Closeable {
     NbdServerConfig config =
         NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
             .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ZERO);
-    server = NbdServer.start(config, exports, Optional.of(fences), Env.system());
+    server = NbdServer.start(config, exports, Optional.of(fences), env);
     return this;
   }
 

@@ -4,6 +4,7 @@ import static java.lang.foreign.ValueLayout.ADDRESS;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 
 import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.foreign.Arena;
@@ -12,9 +13,10 @@ import java.lang.foreign.Linker;
 import java.lang.foreign.SymbolLookup;
 import java.lang.invoke.MethodHandle;
 import java.util.List;
-import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** A network of its own behind a cable that can be pulled. */
@@ -74,12 +76,29 @@ final class OtherHost implements Closeable {
     return builder;
   }
 
-  /** Runs it by a thread of this process whose sockets are there. */
-  <T> T call(Callable<T> task) throws Exception {
+  /** What is done on the other host. */
+  interface Task<T> {
+    T run(Env env) throws Exception;
+  }
+
+  /**
+   * Runs it by a thread of this process whose sockets are there. Threads that it starts stay there
+   * for ever, so it must take them from its own {@link Env}, not from pools that other tests use.
+   */
+  <T> T call(Task<T> task) throws Exception {
+    ThreadFactory threads = Thread.ofPlatform().name(name + "-", 0).daemon(true).factory();
+    Env system = Env.system();
+    var own =
+        new Env(
+            system.ticker(),
+            system.wallClock(),
+            system.random(),
+            Executors.newCachedThreadPool(threads),
+            Executors.newSingleThreadScheduledExecutor(threads));
     var inside =
         new FutureTask<T>(() -> {
           enter();
-          return task.call();
+          return task.run(own);
         });
     Thread.ofPlatform().start(inside);
     try {
