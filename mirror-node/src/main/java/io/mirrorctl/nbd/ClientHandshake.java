@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.EOFException;
 import java.io.IOException;
@@ -155,6 +156,34 @@ final class ClientHandshake {
     handshake.fence(victims);
     handshake.sendOption(Nbd.OPT_ABORT, new byte[0]);
     return true;
+  }
+
+  /**
+   * Has a server end a session that another node has lost.
+   *
+   * @throws IOException unless the server that had the session confirms it
+   */
+  static void cut(
+      ClientSocket socket,
+      NbdUri uri,
+      NbdClientTls tls,
+      NodeIdentity node,
+      LostSession lost,
+      Deadline deadline)
+      throws IOException {
+    var handshake = new ClientHandshake(socket, uri, deadline);
+    handshake.begin(tls);
+    if (!handshake.identify(node).equals(Optional.of(lost.storage()))) {
+      throw new DeviceException(IoFailure.OTHER, "the session was with another server");
+    }
+    handshake.sendOption(Nbd.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
+    Reply reply = handshake.reply(Nbd.OPT_CUT);
+    if (reply.isError()) {
+      throw new DeviceException(
+          IoFailure.OTHER, "the server has not cut the session" + reply.text());
+    }
+    reply.mustBeAck();
+    handshake.sendOption(Nbd.OPT_ABORT, new byte[0]);
   }
 
   private void begin(NbdClientTls tls) throws IOException {

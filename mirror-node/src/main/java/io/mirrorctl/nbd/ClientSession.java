@@ -3,6 +3,7 @@ package io.mirrorctl.nbd;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.OwedFences;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
@@ -32,6 +33,7 @@ final class ClientSession {
 
   private final ServerExport export;
   private final Map<Integer, Long> refused;
+  private final Optional<SessionId> id;
   private final List<ClientConnection> connections = new ArrayList<>();
 
   @GuardedBy("this")
@@ -43,9 +45,10 @@ final class ClientSession {
   /** Whether it still has to show whose disk it leads to. */
   private volatile boolean onTrial;
 
-  private ClientSession(ServerExport export, Map<Integer, Long> refused) {
+  private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
     this.export = export;
     this.refused = refused;
+    this.id = id;
   }
 
   /**
@@ -110,7 +113,9 @@ final class ClientSession {
       if (export.has(Nbd.FLAG_CAN_MULTI_CONN)) {
         addConnections(setup, export, id, owed, deadline, sockets);
       }
-      var session = new ClientSession(export, export.storage().isPresent() ? owed : Map.of());
+      var session =
+          new ClientSession(
+              export, export.storage().isPresent() ? owed : Map.of(), Optional.of(id));
       session.start(setup, sockets);
       opened = true;
       return session;
@@ -141,7 +146,7 @@ final class ClientSession {
       if (export.isEmpty()) {
         return Optional.empty();
       }
-      var session = new ClientSession(export.get(), Map.of());
+      var session = new ClientSession(export.get(), Map.of(), Optional.empty());
       session.start(setup, List.of(socket));
       opened = true;
       return Optional.of(session);
@@ -279,6 +284,12 @@ final class ClientSession {
   /** Nodes that the server has agreed to refuse, by number with their last incarnation. */
   Map<Integer, Long> refused() {
     return refused;
+  }
+
+  /** How other nodes name it to the server once it is lost; empty if the server has no name. */
+  Optional<LostSession> asLost() {
+    return id.filter(_ -> export.toleratesResets())
+        .map(own -> new LostSession(export.storage().orElseThrow(), own.device(), own.number()));
   }
 
   /** What the server has agreed to. */

@@ -129,6 +129,13 @@ final class Nbd {
    */
   static final int OPT_SESSION = 0x4d52_0005;
 
+  /**
+   * Ours: end this {@link SessionId session} of a node of the same cluster, and the earlier ones of
+   * its device. Acknowledged when their last request has returned from the disk. Only after {@link
+   * #OPT_IDENTIFY}.
+   */
+  static final int OPT_CUT = 0x4d52_0006;
+
   // ---- option replies ----------------------------------------------------------------------
 
   static final int REP_ACK = 1;

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FencingDevice;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -179,6 +180,11 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   @Override
   public boolean isRemote() {
     return true;
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions() {
+    return link.sessions();
   }
 
   @Override

@@ -191,7 +191,8 @@ final class Negotiation {
           allocationOf = Optional.empty();
           metaContext(true, data, replies);
         }
-        case Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE, Nbd.OPT_CLAIM -> whoIs(option, data, replies);
+        case Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE, Nbd.OPT_CLAIM, Nbd.OPT_CUT ->
+            whoIs(option, data, replies);
         case Nbd.OPT_SESSION -> session(data, replies);
         case Nbd.OPT_ATTACH -> attach(data, replies);
         default -> {
@@ -379,8 +380,14 @@ final class Negotiation {
         checkOnlyOne(who);
         client = who;
         replies.ack();
+      } else if (option == Nbd.OPT_CUT) {
+        SessionId last = data.session();
+        data.end();
+        fences.cut(node("a cut"), last);
+        replies.ack();
       } else {
-        fence(data.identities(), fences);
+        List<NodeIdentity> victims = data.identities();
+        fences.fence(node("a fence"), victims);
         replies.ack();
       }
     } catch (NodeFences.RefusedException e) {
@@ -418,12 +425,12 @@ final class Negotiation {
     }
   }
 
-  private void fence(List<NodeIdentity> victims, NodeFences fences)
-      throws NodeFences.RefusedException, IOException, InterruptedException, Malformed {
+  /** The client, which has to be a node to ask for this. */
+  private NodeIdentity node(String request) throws Malformed {
     if (!(client instanceof DiskClient.Member(NodeIdentity node))) {
-      throw new Malformed("a fence of somebody who has not said which node it is");
+      throw new Malformed(request + " of somebody who has not said which node it is");
     }
-    fences.fence(node, victims);
+    return node;
   }
 
   /** What a client sent, fit for a log. */

@@ -35,8 +35,8 @@ import org.jspecify.annotations.Nullable;
  * by itself, for instance because it is remote again; a client that returns after another one has
  * written, if it does not identify itself, or the server was restarted since.
  *
- * <p>Threading: safe from any thread; {@link #identify}, {@link #fence}, {@link #isReadOnlyFor} and
- * {@link #admit} block.
+ * <p>Threading: safe from any thread; {@link #identify}, {@link #fence}, {@link #cut}, {@link
+ * #isReadOnlyFor} and {@link #admit} block.
  */
 public final class NodeFences {
   private static final System.Logger LOG = System.getLogger(NodeFences.class.getName());
@@ -213,6 +213,43 @@ public final class NodeFences {
     }
     victims.keySet().forEach(session -> session.cut("closed, " + why, Level.INFO));
     keep();
+    awaitOver(victims);
+  }
+
+  /**
+   * Ends sessions that a node of the asker's cluster has lost. That node may begin later ones, and
+   * it sends nothing more through these, so nothing has to be kept.
+   *
+   * @param last this session, and the earlier ones of its device
+   * @throws RefusedException if the asker is fenced, or the sessions are not of its cluster
+   * @throws IOException if their requests have not returned yet
+   */
+  void cut(NodeIdentity asker, SessionId last)
+      throws RefusedException, IOException, InterruptedException {
+    Map<Session, NodeIdentity> victims = new HashMap<>();
+    lock.lock();
+    try {
+      checkNotFenced(asker);
+      for (DiskUsers.Present<Session> user : users.all()) {
+        if (!user.connection().isUpTo(last)) {
+          continue;
+        }
+        if (!(user.client() instanceof DiskClient.Member(NodeIdentity node))
+            || !node.cluster().equals(asker.cluster())) {
+          throw new RefusedException("%s is none of your cluster's".formatted(user.client()));
+        }
+        victims.put(user.connection(), node);
+      }
+    } finally {
+      lock.unlock();
+    }
+    String why = "closed, %s reports that its client has lost it".formatted(asker);
+    victims.keySet().forEach(session -> session.cut(why, Level.INFO));
+    awaitOver(victims);
+  }
+
+  private void awaitOver(Map<Session, NodeIdentity> victims)
+      throws IOException, InterruptedException {
     long until = ticker.read() + limit.toNanos();
     for (Map.Entry<Session, NodeIdentity> victim : victims.entrySet()) {
       if (!victim.getKey().awaitOver(until - ticker.read())) {

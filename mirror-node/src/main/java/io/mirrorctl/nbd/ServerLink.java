@@ -4,6 +4,8 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdRequest.Failure;
@@ -40,6 +42,9 @@ final class ServerLink {
   private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
 
   private static final Failure CLOSED = new Failure(IoFailure.CLOSED, "the device is closed");
+
+  private static final Failure ABANDONED =
+      new Failure(IoFailure.GONE, "this node does not reach the server, but another node does");
 
   private static final Failure LOSS =
       new Failure(
@@ -78,6 +83,10 @@ final class ServerLink {
   @GuardedBy("lock")
   private ClientSession session;
 
+  /** The last session that could take requests. */
+  @GuardedBy("lock")
+  private Optional<LostSession> latest;
+
   /** Used under the lock, which is never held while failures are reported. */
   private final ParkedRequests parked = new ParkedRequests();
 
@@ -101,6 +110,10 @@ final class ServerLink {
   @GuardedBy("lock")
   private boolean closing;
 
+  /** How requests fail from then on. */
+  @GuardedBy("lock")
+  private Failure closed = CLOSED;
+
   /** The keeper, while it is trying to connect and may be interrupted. */
   @GuardedBy("lock")
   private Thread connecting;
@@ -119,6 +132,7 @@ final class ServerLink {
     this.doubt = new Doubt(env.ticker());
     this.outage = new Outage(env.ticker(), setup.config().retryLimit());
     this.session = first;
+    this.latest = first.asLost();
     this.storage = export.storage();
     this.open = first;
   }
@@ -168,7 +182,7 @@ final class ServerLink {
       Failure refusal;
       lock.lock();
       try {
-        refusal = closing ? CLOSED : loss != null ? loss : outage.verdict();
+        refusal = closing ? closed : loss != null ? loss : outage.verdict();
         if (refusal == null && (open == now || open == null)) {
           // the keeper has not noticed the end of the session yet, or there is no session
           parked.add(request);
@@ -252,6 +266,41 @@ final class ServerLink {
     }
   }
 
+  /** Present for a node whose server knows nodes. */
+  Optional<RemoteSessions> sessions() {
+    return setup
+        .config()
+        .node()
+        .filter(_ -> export.storage().isPresent())
+        .map(self -> new LinkSessions(this, setup, self));
+  }
+
+  /** See {@link RemoteSessions#lost}. */
+  Optional<LostSession> lostSession() {
+    lock.lock();
+    try {
+      return session == null && !closing ? latest : Optional.empty();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Fails all requests for good, unless a session after this one may have sent them again. */
+  boolean abandon(LostSession cut) {
+    lock.lock();
+    try {
+      if (!lostSession().equals(Optional.of(cut))) {
+        return false;
+      }
+      closed = ABANDONED;
+      beginClosing();
+    } finally {
+      lock.unlock();
+    }
+    parked.tellOfFailures();
+    return true;
+  }
+
   FenceCalls fences() {
     return fences;
   }
@@ -316,14 +365,8 @@ final class ServerLink {
     ClientSession last;
     lock.lock();
     try {
-      closing = true;
       last = session;
-      admit();
-      parked.fail(CLOSED);
-      if (connecting != null) {
-        connecting.interrupt();
-      }
-      changed.signalAll();
+      beginClosing();
     } finally {
       lock.unlock();
     }
@@ -332,6 +375,17 @@ final class ServerLink {
       last.finish(goodbye);
     }
     awaitKeeper(last);
+  }
+
+  @GuardedBy("lock")
+  private void beginClosing() {
+    closing = true;
+    admit();
+    parked.fail(closed);
+    if (connecting != null) {
+      connecting.interrupt();
+    }
+    changed.signalAll();
   }
 
   private void awaitKeeper(ClientSession last) {
@@ -535,6 +589,7 @@ final class ServerLink {
         return false;
       }
       session = next;
+      latest = next.asLost();
       Optional<UUID> now = next.export().storage();
       if (!storage.equals(now)) {
         storage = now;

@@ -132,6 +132,11 @@ final class Session implements Exchange.Protocol<Request, Reply> {
         && other.id.filter(earlier -> earlier.isEarlierThan(id.get())).isPresent();
   }
 
+  /** Whether it is this session of a client's device, or an earlier one. */
+  boolean isUpTo(SessionId last) {
+    return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();
+  }
+
   /** Whether the client has said that it does not come back. */
   boolean hasDetached() {
     return detached;

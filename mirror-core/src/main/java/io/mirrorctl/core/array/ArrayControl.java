@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -81,6 +82,12 @@ public interface ArrayControl {
    * That may take some seconds.
    */
   boolean isBack(int number);
+
+  /** Those of a member on a disk server; from any thread. */
+  Optional<RemoteSessions> sessions(int number);
+
+  /** Whether requests wait for this member, and it answers nothing; from any thread. */
+  boolean isSilent(int number);
 
   /** Whether there is another member that has all data. */
   boolean canDoWithout(Set<Integer> numbers);

@@ -55,6 +55,12 @@ public interface ClusterPort {
   default void allFailed() {}
 
   /**
+   * Requests wait for a disk server to which this node has no connection. Called again and again
+   * while that lasts. Returns at once.
+   */
+  default void serverUnreachable() {}
+
+  /**
    * Makes a change of the set of members on every node (docs/protocols/array.md, A change of
    * members). When no other node can make one: ends at once if the change says that it {@link
    * SetChange#isDone is done}; else all nodes stop starting member I/O and drain what is in flight,

@@ -397,6 +397,11 @@ final class DiskRequests {
     return detector.isSilentFor(DISMISSED_NANOS);
   }
 
+  /** The same for so long. */
+  boolean isSilentFor(long nanos) {
+    return detector.isSilentFor(nanos);
+  }
+
   /** It stays in use all the same. */
   void forgive() {
     detector.restart();

@@ -28,6 +28,9 @@ final class DiskWatch {
   /** A node that keeps others waiting for 35 s is ejected. */
   private static final long SHARED_NANOS = TimeUnit.SECONDS.toNanos(20);
 
+  /** A connection that only broke is made anew in this time. */
+  private static final long UNREACHABLE_NANOS = TimeUnit.SECONDS.toNanos(2);
+
   /** Decides about a disk that does not answer. */
   @FunctionalInterface
   interface Judge {
@@ -41,6 +44,7 @@ final class DiskWatch {
   private final CopyOnWriteArrayList<MemberDevice> busy = new CopyOnWriteArrayList<>();
   private final AtomicBoolean stepping = new AtomicBoolean();
   private volatile Judge judge = MemberDevice::giveUp; // until there is an array that needs it
+  private volatile Runnable whenUnreachable = () -> {};
   private volatile boolean closing;
 
   /** How many wait for the array that must not wait for long. */
@@ -71,6 +75,14 @@ final class DiskWatch {
 
   void judgedBy(Judge next) {
     judge = next;
+  }
+
+  /**
+   * The listener is called at each step while requests have waited for seconds for a disk server
+   * without a connection. It must not wait.
+   */
+  void whenUnreachable(Runnable listener) {
+    whenUnreachable = listener;
   }
 
   /** The array is being closed, and the closing thread waits. */
@@ -121,6 +133,9 @@ final class DiskWatch {
     Submissions.helpHeldOfProcess();
     for (MemberDevice device : busy) {
       device.pass(passed);
+      if (!closing && device.isUnreachableFor(UNREACHABLE_NANOS)) {
+        whenUnreachable.run();
+      }
       Optional<String> cause = device.overdue(limit());
       if (cause.isPresent()) {
         device.forgive(); // so that the judge is not asked again soon

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -220,6 +221,11 @@ final class MemberDevice implements VolatileDevice {
     return requests.isSilent();
   }
 
+  /** Whether somebody has waited for so long, and the session with its disk server is lost. */
+  boolean isUnreachableFor(long nanos) {
+    return requests.isSilentFor(nanos) && sessions().flatMap(RemoteSessions::lost).isPresent();
+  }
+
   /** It stays in use all the same. */
   void forgive() {
     requests.forgive();
@@ -359,6 +365,11 @@ final class MemberDevice implements VolatileDevice {
   @Override
   public boolean isRemote() {
     return device instanceof VolatileDevice disk && disk.isRemote();
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions() {
+    return device instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
   }
 
   @Override

@@ -154,6 +154,7 @@ public final class MirrorArray implements Closeable {
     this.expected =
         new ExpectedDisks(members, proof, cluster.isShared(), this::happened, env.ticker());
     watch.judgedBy(this::silent);
+    watch.whenUnreachable(cluster::serverUnreachable);
   }
 
   /** The last in-sync member is waited for; but not when the array is closed. */

@@ -6,6 +6,7 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
@@ -206,6 +207,26 @@ final class SharedControl implements ArrayControl {
   @Override
   public boolean isBack(int number) {
     return members.isBack(number);
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions(int number) {
+    return device(number).flatMap(MemberDevice::sessions);
+  }
+
+  @Override
+  public boolean isSilent(int number) {
+    return device(number).filter(MemberDevice::isSilent).isPresent();
+  }
+
+  private Optional<MemberDevice> device(int number) {
+    return members.current().receiving().stream()
+        .map(Leg::member)
+        .filter(member -> member.devNumber() == number)
+        .map(Member::device)
+        .filter(MemberDevice.class::isInstance)
+        .map(MemberDevice.class::cast)
+        .findFirst();
   }
 
   @Override

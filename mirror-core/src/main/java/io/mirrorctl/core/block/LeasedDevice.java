@@ -222,6 +222,11 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
   }
 
   @Override
+  public Optional<RemoteSessions> sessions() {
+    return device instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
+  }
+
+  @Override
   public void admitBy(Admission admission) {
     if (device instanceof VolatileDevice disk) {
       disk.admitBy(admission);

@@ -2,6 +2,7 @@ package io.mirrorctl.core.block;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Optional;
 
 /**
  * A device accessed through a connection, which may lose answered writes when the far side
@@ -45,6 +46,11 @@ public interface VolatileDevice extends BlockDevice {
    * time for an outage that was noticed early. Does not wait.
    */
   default void hurry() {}
+
+  /** Present if the far side is a disk server that knows this client as a node. */
+  default Optional<RemoteSessions> sessions() {
+    return Optional.empty();
+  }
 
   /** Closes the device, and notifies the far side that this user does not come back. */
   default void detach() throws IOException {

@@ -310,6 +310,7 @@ final class ArrayJoin {
             changes,
             paths,
             looks,
+            new LostWays(slots, token, inbox, paths, node.membership().store(), node.env()),
             turns,
             node.claimant(),
             rangeBytes);

@@ -26,6 +26,7 @@ final class ArrayPort implements ClusterPort {
   private final Changes changes;
   private final DiskPaths paths;
   private final PathLooks looks;
+  private final LostWays ways;
   private final ResyncTurns turns;
   private final Claimant claimant;
   private final Optional<Long> rangeBytes;
@@ -45,6 +46,7 @@ final class ArrayPort implements ClusterPort {
       Changes changes,
       DiskPaths paths,
       PathLooks looks,
+      LostWays ways,
       ResyncTurns turns,
       Claimant claimant,
       Optional<Long> rangeBytes) {
@@ -56,6 +58,7 @@ final class ArrayPort implements ClusterPort {
     this.changes = changes;
     this.paths = paths;
     this.looks = looks;
+    this.ways = ways;
     this.turns = turns;
     this.claimant = claimant;
     this.rangeBytes = rangeBytes;
@@ -91,6 +94,11 @@ final class ArrayPort implements ClusterPort {
   @Override
   public void allFailed() {
     var _ = looks.look();
+  }
+
+  @Override
+  public void serverUnreachable() {
+    ways.look();
   }
 
   @Override

@@ -224,6 +224,9 @@ final class Inbox implements MessageListener {
           return Answer.refused(DiskPaths.REACHED);
         }
       }
+      case ClusterMessage.Cut cut -> {
+        return LostWays.answer(cut, array, paths);
+      }
       case BitmapResize(long sectors, long chunkSectors) -> {
         proposed(envelope);
         return resize(array, new BitmapGeometry(sectors, chunkSectors * SectorRange.SECTOR_BYTES));

@@ -7,7 +7,9 @@ import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -68,6 +70,18 @@ final class Slots implements Token.Others {
       }
     }
     return members;
+  }
+
+  /** The nodes of the {@link #members}. */
+  List<Incarnation> nodes() {
+    List<Incarnation> nodes = new ArrayList<>();
+    List<SlotState> slots = lockspace.view().slots();
+    for (int slot = 0; slot < slots.size(); slot++) {
+      if (slot != lockspace.slot() && slots.get(slot) instanceof SlotState.Member member) {
+        nodes.add(new Incarnation(member.node(), member.incarnation()));
+      }
+    }
+    return nodes;
   }
 
   /** That of the node that has the slot, if one has it. */

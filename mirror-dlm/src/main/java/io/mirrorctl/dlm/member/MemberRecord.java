@@ -20,6 +20,7 @@ record MemberRecord(
   private static final String KIND = "mirrorctl-member";
   private static final String FENCE_AGENT = "mirrorctl.fence-agent";
   private static final String ARBITER = "mirrorctl.arbiter";
+  private static final String CUT = "mirrorctl.cut";
 
   /** Of a member that nobody has ejected. */
   static MemberRecord of(
@@ -27,6 +28,7 @@ record MemberRecord(
     var parameters = settings.announced();
     parameters.put(FENCE_AGENT, ports.fence().isNone() ? "no" : "yes");
     parameters.put(ARBITER, ports.arbiter().isNone() ? "no" : "yes");
+    parameters.put(CUT, "yes");
     return new MemberRecord(id, timeoutMillis, parameters, Optional.empty());
   }
 
@@ -63,6 +65,10 @@ record MemberRecord(
 
   Agent arbiter() {
     return told(ARBITER);
+  }
+
+  boolean knowsCut() {
+    return parameters.containsKey(CUT);
   }
 
   private Agent told(String parameter) {

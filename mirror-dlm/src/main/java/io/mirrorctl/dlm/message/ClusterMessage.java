@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -96,6 +97,17 @@ public sealed interface ClusterMessage {
    */
   record Probe(int number) implements Proposal {
     public Probe {
+      checkNumber(number);
+    }
+  }
+
+  /**
+   * The sender has lost its session with a member's disk server. A node that has had the server cut
+   * that session, and reaches the member, refuses with the word {@code cut}. Any other node
+   * accepts.
+   */
+  record Cut(int number, LostSession session) implements Proposal {
+    public Cut {
       checkNumber(number);
     }
   }

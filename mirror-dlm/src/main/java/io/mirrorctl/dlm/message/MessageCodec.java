@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.message.ClusterMessage.Abort;
@@ -10,6 +11,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.BitmapNeedsSync;
 import io.mirrorctl.dlm.message.ClusterMessage.BitmapResize;
 import io.mirrorctl.dlm.message.ClusterMessage.Change;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
+import io.mirrorctl.dlm.message.ClusterMessage.Cut;
 import io.mirrorctl.dlm.message.ClusterMessage.DiskName;
 import io.mirrorctl.dlm.message.ClusterMessage.Hold;
 import io.mirrorctl.dlm.message.ClusterMessage.MetadataUpdated;
@@ -26,6 +28,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.UUID;
 
 /**
  * Messages as the 64 bytes of a value block; the tables stand in docs/reference/formats.md.
@@ -55,6 +58,7 @@ public final class MessageCodec {
   static final int PROBE = 0x06;
   static final int DISK_NAME = 0x07;
   static final int APPLICATION = 0x08;
+  static final int CUT = 0x09;
   static final int HOLD = 0x81;
   static final int METADATA_UPDATED = 0x82;
   static final int RESUME = 0x83;
@@ -126,6 +130,7 @@ public final class MessageCodec {
       case BitmapResize _ -> BITMAP_RESIZE;
       case ResyncStart _ -> RESYNC_START;
       case Probe _ -> PROBE;
+      case Cut _ -> CUT;
       case DiskName _ -> DISK_NAME;
       case Application _ -> APPLICATION;
       case Hold _ -> HOLD;
@@ -149,6 +154,11 @@ public final class MessageCodec {
           b.putLong(8, sectors).putInt(16, (int) chunkSectors);
       case ResyncStart() -> {}
       case Probe(int number) -> b.putShort(8, (short) number);
+      case Cut(int number, LostSession(var storage, var device, long session)) ->
+          b.putShort(8, (short) number)
+              .put(16, MdUuid.toBytes(storage))
+              .put(32, MdUuid.toBytes(device))
+              .putLong(48, session);
       case DiskName(int part, int parts, var text) ->
           b.putShort(8, (short) part).putShort(10, (short) parts).put(AT_TEXT, text.toArray());
       case Application(var content) ->
@@ -172,15 +182,12 @@ public final class MessageCodec {
   /** Throws what the message's own constructor throws at values that cannot be. */
   private static ClusterMessage message(ByteBuffer b, int kind) {
     return switch (kind) {
-      case NEW_DISK -> {
-        byte[] device = new byte[16];
-        b.get(16, device);
-        yield new NewDisk(MdUuid.fromBytes(device), number(b));
-      }
+      case NEW_DISK -> new NewDisk(uuid(b, 16), number(b));
       case REMOVE -> new Remove(number(b));
       case BITMAP_RESIZE -> new BitmapResize(b.getLong(8), Integer.toUnsignedLong(b.getInt(16)));
       case RESYNC_START -> new ResyncStart();
       case PROBE -> new Probe(number(b));
+      case CUT -> new Cut(number(b), new LostSession(uuid(b, 16), uuid(b, 32), b.getLong(48)));
       case DISK_NAME -> new DiskName(number(b), Short.toUnsignedInt(b.getShort(10)), text(b));
       case APPLICATION -> {
         int size = Byte.toUnsignedInt(b.get(8));
@@ -211,6 +218,12 @@ public final class MessageCodec {
       end++;
     }
     return Bytes.of(b.slice(AT_TEXT, end - AT_TEXT));
+  }
+
+  private static UUID uuid(ByteBuffer b, int at) {
+    byte[] bytes = new byte[16];
+    b.get(at, bytes);
+    return MdUuid.fromBytes(bytes);
   }
 
   private static int number(ByteBuffer b) {

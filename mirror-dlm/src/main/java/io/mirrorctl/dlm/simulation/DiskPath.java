@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
@@ -17,6 +18,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -27,6 +29,7 @@ final class DiskPath implements VolatileDevice {
   private final SharedDisk disk;
   private final Life life;
   private final boolean isShortcut;
+  private final Optional<PathSessions> sessions;
   private @Nullable Admission admission;
   private boolean closed;
 
@@ -72,6 +75,9 @@ final class DiskPath implements VolatileDevice {
     /** Whether it has a connection to the disk's server. */
     boolean isConnectedTo(SharedDisk disk);
 
+    /** For a new path, if the disk's server can cut sessions. */
+    Optional<PathSessions> sessionsWith(SharedDisk disk);
+
     /** Whether this node does not reach the disk. */
     boolean isCutFrom(SharedDisk disk);
 
@@ -103,6 +109,7 @@ final class DiskPath implements VolatileDevice {
     this.disk = disk;
     this.life = life;
     this.isShortcut = isShortcut;
+    this.sessions = life.sessionsWith(disk);
     disk.opened(this);
   }
 
@@ -150,6 +157,11 @@ final class DiskPath implements VolatileDevice {
   @Override
   public boolean isRemote() {
     return life.isRemote();
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions() {
+    return sessions.map(RemoteSessions.class::cast);
   }
 
   /** Nothing that it has answered is lost but by a power cut, which kills all nodes. */
@@ -203,7 +215,7 @@ final class DiskPath implements VolatileDevice {
       SharedDisk.Effect effect,
       SharedDisk.Answer answer) {
     life.submits(what, disk, offset, length);
-    if (life.isCutFrom(disk)) {
+    if (life.isCutFrom(disk) || sessions.filter(PathSessions::isAbandoned).isPresent()) {
       disk.missedRequest();
       answer.with(new DeviceException(IoFailure.GONE, name() + " is not reached"));
       return;
@@ -215,11 +227,20 @@ final class DiskPath implements VolatileDevice {
             ? SectorRange.coveringBytes(offset, length)
             : new SectorRange(0, 0);
     Runnable returned = life.inFlight(disk, since, changes, isData);
+    SharedDisk.Answer end =
+        failure -> {
+          returned.run();
+          life.process().inProcess(() -> answer.with(failure));
+        };
+    Optional<PathSessions.Request> inSession = sessions.map(own -> own.new Request(changes, end));
     disk.submit(
         since,
         changes,
         effect,
-        () -> life.isOut() || life.getsLost(),
+        () ->
+            life.isOut()
+                || life.getsLost()
+                || inSession.filter(PathSessions.Request::isDropped).isPresent(),
         request -> {
           if (isShortcut) {
             request.run();
@@ -227,10 +248,7 @@ final class DiskPath implements VolatileDevice {
             life.sends(disk, request);
           }
         },
-        failure -> {
-          returned.run();
-          life.process().inProcess(() -> answer.with(failure));
-        });
+        inSession.isPresent() ? inSession.get() : end);
   }
 
   /** The disk uses the buffer itself, whenever it comes to it. */

@@ -46,6 +46,8 @@ enum Fault {
   CLOGGED_PATH,
   /** A node loses its way to a disk's server, which others have, and has it back later. */
   LOST_WAY,
+  /** The same for longer, also for several nodes or disks, with servers that can cut sessions. */
+  CUT_WAY,
   /** After an outage, a disk's server has another disk for a while. */
   OTHER_DISK,
   /** An operator fails a member, and takes it back later. */

@@ -86,6 +86,7 @@ final class Faults {
       case LOST_PATH -> losePath(host, any(world.disks()));
       case CLOGGED_PATH -> clogPath(host, any(world.disks()));
       case LOST_WAY -> loseWay(host, any(world.disks()));
+      case CUT_WAY -> cutWays(host, any(world.disks()));
       case OTHER_DISK -> new OtherDisk(world, any(world.disks())).begin();
       case FAIL_MEMBER -> failMember(host);
       case CHECK ->
@@ -380,6 +381,29 @@ final class Faults {
     simulation.after(
         Duration.ofMillis(random.nextInt(MOST_UNNOTICED)), () -> host.ways().notice(disk));
     simulation.after(Duration.ofMillis(random.nextInt(3000)), () -> host.ways().restore(disk));
+  }
+
+  /** Mostly one way; else all of the host, or all to the disk. */
+  private void cutWays(Host host, SharedDisk disk) {
+    int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
+    switch (random.nextInt(6)) {
+      case 0 -> world.disks().forEach(each -> cutWay(host, each, millis));
+      case 1 -> world.hosts().forEach(each -> cutWay(each, disk, millis));
+      default -> cutWay(host, disk, millis);
+    }
+  }
+
+  private void cutWay(Host host, SharedDisk disk, int leastMillis) {
+    world.trace().say("FAULT: the way of %s to %s is cut", host.toString(), disk.name());
+    Ways ways = host.ways();
+    ways.clog(disk);
+    simulation.after(Duration.ofMillis(random.nextInt(MOST_UNNOTICED)), () -> ways.notice(disk));
+    if (random.nextInt(3) == 0) {
+      ways.inDisk(disk, true);
+      simulation.after(Duration.ofMillis(random.nextInt(8000)), () -> ways.inDisk(disk, false));
+    }
+    simulation.after(
+        Duration.ofMillis(leastMillis + random.nextInt(1000)), () -> ways.restore(disk));
   }
 
   // ---- operators

@@ -557,7 +557,15 @@ final class Host {
     @Override
     public boolean isRemote() {
       return world.profile().faults().contains(Fault.OTHER_DISK)
-          || world.profile().faults().contains(Fault.LOST_WAY);
+          || world.profile().faults().contains(Fault.LOST_WAY)
+          || world.profile().faults().contains(Fault.CUT_WAY);
+    }
+
+    @Override
+    public Optional<PathSessions> sessionsWith(SharedDisk disk) {
+      return world.profile().faults().contains(Fault.CUT_WAY)
+          ? Optional.of(new PathSessions(disk, ways, env, world.simulation()))
+          : Optional.empty();
     }
 
     @Override

@@ -288,6 +288,13 @@ public record Profile(
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2))
               .withDiskTimeout(100)
               .goingOn(3000),
+          // nodes lose their ways to disk servers for seconds, and others have their sessions cut
+          MEMBERS
+              .named("cut-way")
+              .with(ImmutableList.of(CUT_WAY, CUT_WAY, CUT_WAY, CUT_WAY, KILL, PAUSE, FAIL_MEMBER))
+              .at(Moment.REQUEST, Moment.WRITE)
+              .with(new Load(Where.DISPUTED, 3, 2000, 20_000, 2))
+              .goingOn(6000),
           // members are filled while no disk can read some sectors, and nodes die
           MEMBERS
               .named("rescue")

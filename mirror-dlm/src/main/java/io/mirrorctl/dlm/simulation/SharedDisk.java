@@ -52,6 +52,7 @@ final class SharedDisk {
   private final Simulation simulation;
   private final Runnable onFailure;
   private final Set<DiskPath> paths = new LinkedHashSet<>();
+  private final List<PathSessions> sessions = new ArrayList<>();
   private final List<Runnable> hanging = new ArrayList<>();
   private final Set<Awaited> awaited = new LinkedHashSet<>();
   private final long patience;
@@ -96,6 +97,11 @@ final class SharedDisk {
   /** The disk itself, past all latency. */
   SimDisk storage() {
     return storage;
+  }
+
+  /** Those of each path that there ever was, if its server knows sessions. */
+  List<PathSessions> sessions() {
+    return sessions;
   }
 
   void opened(DiskPath path) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
+import com.google.common.collect.HashMultiset;
+import com.google.common.collect.Multiset;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -11,6 +13,8 @@ import java.util.Set;
 final class Ways {
   private final Set<String> cut = new HashSet<>();
   private final Set<String> unconnected = new HashSet<>();
+  private final Set<String> inDisk = new HashSet<>();
+  private final Multiset<String> reconnects = HashMultiset.create();
 
   /** What waits on the way to each disk from which nothing comes through. */
   private final Map<String, List<Runnable>> stuck = new HashMap<>();
@@ -38,8 +42,25 @@ final class Ways {
     return !unconnected.contains(disk.name());
   }
 
+  /** How often the host has had a new connection to the disk's server. */
+  int reconnects(SharedDisk disk) {
+    return reconnects.count(disk.name());
+  }
+
+  /** Whether the disk itself is still working on requests that this host has sent. */
+  void inDisk(SharedDisk disk, boolean still) {
+    boolean _ = still ? inDisk.add(disk.name()) : inDisk.remove(disk.name());
+  }
+
+  boolean isInDisk(SharedDisk disk) {
+    return inDisk.contains(disk.name());
+  }
+
   void restore(SharedDisk disk) {
-    unconnected.remove(disk.name());
+    if (unconnected.remove(disk.name())) {
+      reconnects.add(disk.name());
+    }
+    inDisk.remove(disk.name());
     cut.remove(disk.name());
     List<Runnable> late = stuck.remove(disk.name());
     if (late != null) {

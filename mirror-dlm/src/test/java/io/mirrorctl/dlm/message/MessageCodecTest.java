@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.message;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.message.ClusterMessage.Abort;
@@ -25,6 +26,7 @@ import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -43,6 +45,8 @@ class MessageCodecTest {
     all.put("BitmapResize", new Envelope(1, 7, new BitmapResize(1L << 34, 128)));
     all.put("ResyncStart", new Envelope(2, 8, new ResyncStart()));
     all.put("Probe", new Envelope(2, 18, new Probe(6)));
+    var lost = new LostSession(new UUID(0x0102030405060708L, 9), new UUID(10, 11), 258);
+    all.put("Cut", new Envelope(2, 21, new ClusterMessage.Cut(6, lost)));
     all.put("DiskName", new Envelope(2, 19, new ClusterMessage.DiskName(1, 2, Bytes.utf8("disk"))));
     all.put(
         "Application",

@@ -419,5 +419,6 @@ final class PlantedBugs {
           .addAll(PlantedStartBugs.ALL)
           .addAll(PlantedRedoBugs.ALL)
           .addAll(PlantedDiskBugs.ALL)
+          .addAll(PlantedWayBugs.ALL)
           .build();
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.FencingDevice;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.VolatileDevice;
 import java.io.IOException;
 import java.util.Map;
@@ -46,6 +47,11 @@ final class MeteredDisk extends MeteredDevice implements VolatileDevice, Fencing
   @Override
   public boolean isRemote() {
     return device() instanceof VolatileDevice disk && disk.isRemote();
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions() {
+    return device() instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
   }
 
   @Override

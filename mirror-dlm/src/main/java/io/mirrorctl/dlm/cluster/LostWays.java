@@ -1,0 +1,163 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.member.Abilities;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.ClusterMessage.Cut;
+import io.mirrorctl.dlm.message.Delivery;
+import io.mirrorctl.dlm.store.Store;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Gives up the array within seconds when requests wait for a disk server that only other nodes
+ * reach (docs/protocols/array.md, A lost path).
+ *
+ * <p>Invariant P4: the requests keep waiting, with their ranges and without an answer to their
+ * clients, until another node has had the server cut their session. So none of them lands after it
+ * has failed.
+ *
+ * <p>Requests wait until the member counts as silent if no other node reaches the server, if the
+ * server or a node of the array is of an earlier release, or if the node with the token waits for
+ * these requests.
+ *
+ * <p>Threading: any thread.
+ */
+final class LostWays {
+  private static final Logger LOG = LoggerFactory.getLogger(LostWays.class);
+
+  /** The reason with which a node refuses a {@link Cut} that it has carried out. */
+  private static final String CUT = "cut";
+
+  /** Between two questions. */
+  private static final Duration PAUSE = Duration.ofSeconds(1);
+
+  /** A session that is cut, and the slot of a node that reaches its member. */
+  private record Confirmed(int number, RemoteSessions sessions, LostSession session, int slot) {}
+
+  private final Slots slots;
+  private final Token token;
+  private final Inbox inbox;
+  private final DiskPaths paths;
+  private final Store store;
+  private final Env env;
+  private final AtomicBoolean busy = new AtomicBoolean();
+
+  LostWays(Slots slots, Token token, Inbox inbox, DiskPaths paths, Store store, Env env) {
+    this.slots = slots;
+    this.token = token;
+    this.inbox = inbox;
+    this.paths = paths;
+    this.store = store;
+    this.env = env;
+  }
+
+  /** Does what another node asks for. Blocks for some seconds at most. */
+  static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
+    Optional<RemoteSessions> sessions = array.sessions(cut.number());
+    if (sessions.isEmpty()) {
+      return new Answer.Accepted();
+    }
+    try {
+      sessions.get().cut(cut.session());
+    } catch (IOException e) {
+      LOG.debug("no session with member {} is cut: {}", cut.number(), e.getMessage());
+      return new Answer.Accepted();
+    }
+    return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
+  }
+
+  /** Asks the other nodes, unless that has just been done. Returns at once. */
+  void look() {
+    if (paths.areChecked() && busy.compareAndSet(false, true)) {
+      env.ioWhenPossible(this::run);
+    }
+  }
+
+  private void run() {
+    try {
+      if (!paths.isLost() && !slots.members().isEmpty()) {
+        askWithToken();
+      }
+    } catch (IOException e) {
+      LOG.debug("asking about a disk server: {}", e.getMessage());
+    } finally {
+      Future<?> _ =
+          env.timer().schedule(() -> busy.set(false), PAUSE.toMillis(), TimeUnit.MILLISECONDS);
+    }
+  }
+
+  private void askWithToken() throws IOException {
+    try (Token.Held held = token.take()) {
+      ReentrantLock alone = held.changing();
+      alone.lock();
+      try {
+        paths.checkNotLost();
+        Optional<ArrayControl> array = inbox.control();
+        if (array.isPresent() && array.get().withLeftWrites().isEmpty() && allKnowCut()) {
+          abandon(cutAll(held, array.get()));
+        }
+      } finally {
+        alone.unlock();
+      }
+    }
+  }
+
+  /** A node halts if it has to repeat a message of a dead sender that it cannot read. */
+  private boolean allKnowCut() throws IOException {
+    for (Incarnation other : slots.nodes()) {
+      if (!Await.done(Abilities.knowsCut(store, other), "reading the entry of " + other)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Empty if a member remains for which this node would wait while it gives up the array. */
+  private static List<Confirmed> cutAll(Token.Held held, ArrayControl array) throws IOException {
+    List<Confirmed> all = new ArrayList<>();
+    for (int number : array.receiving()) {
+      Optional<RemoteSessions> sessions = array.sessions(number);
+      Optional<LostSession> lost = sessions.flatMap(RemoteSessions::lost);
+      if (lost.isPresent()) {
+        Optional<Delivery.Refused> cut =
+            held.propose(new Cut(number, lost.get())).filter(one -> one.reason().equals(CUT));
+        if (cut.isEmpty()) {
+          return List.of();
+        }
+        all.add(new Confirmed(number, sessions.get(), lost.get(), cut.get().slot()));
+      } else if (array.isSilent(number)) {
+        return List.of();
+      }
+    }
+    return all;
+  }
+
+  private void abandon(List<Confirmed> all) {
+    Optional<Confirmed> abandoned = Optional.empty();
+    for (Confirmed one : all) {
+      if (one.sessions().abandon(one.session())) {
+        abandoned = Optional.of(one);
+      }
+    }
+    abandoned.ifPresent(one ->
+        paths.lose(
+            new DiskPaths.Loss(
+                Optional.of(one.number()),
+                Optional.of(one.slot()),
+                "there is no connection to its server")));
+  }
+}

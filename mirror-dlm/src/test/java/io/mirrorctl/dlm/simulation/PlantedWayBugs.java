@@ -1,0 +1,26 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+
+/** Bugs that let a write land after its node has lost the way to the disk server, and gone on. */
+final class PlantedWayBugs {
+  private PlantedWayBugs() {}
+
+  static final List<PlantedBug> ALL =
+      List.of(
+          bug(
+              "cut-early",
+              "a cut is confirmed while requests of the session are still in the disk",
+              "dlm/cluster/LostWays",
+              "e.getMessage()); return new Answer.Accepted();",
+              "e.getMessage());"),
+          bug(
+              "uncut",
+              "a node fails its requests, and opens their ranges, before its session is cut",
+              "dlm/cluster/LostWays",
+              "held.propose(new Cut(number, lost.get()))",
+              "Optional.of(new Delivery.Refused(0, CUT))"));
+}

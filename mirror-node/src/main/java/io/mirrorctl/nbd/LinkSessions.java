@@ -1,0 +1,61 @@
+package io.mirrorctl.nbd;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.RemoteSessions;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+
+/** The sessions of a node's device with a disk server. All nodes may wait for these calls. */
+final class LinkSessions implements RemoteSessions {
+  private static final Duration CUT_LIMIT = Duration.ofSeconds(2);
+
+  /** For a server that has just answered another node. */
+  private static final Duration GREETING_LIMIT = Duration.ofSeconds(1);
+
+  private final ServerLink link;
+  private final ClientSession.Setup setup;
+  private final NodeIdentity self;
+
+  LinkSessions(ServerLink link, ClientSession.Setup setup, NodeIdentity self) {
+    this.link = link;
+    this.setup = setup;
+    this.self = self;
+  }
+
+  @Override
+  public Optional<LostSession> lost() {
+    return link.lostSession();
+  }
+
+  @Override
+  public void cut(LostSession session) throws IOException {
+    if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
+      throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
+    }
+    Deadline deadline = Deadline.in(CUT_LIMIT, setup.env().ticker());
+    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    try {
+      ClientHandshake.cut(socket, setup.uri(), setup.config().tls(), self, session, deadline);
+    } finally {
+      socket.abort();
+    }
+  }
+
+  @Override
+  public boolean abandon(LostSession cut) {
+    return !serverAnswers() && link.abandon(cut);
+  }
+
+  /** After a restart of the server, the link may just be pausing before its next attempt. */
+  private boolean serverAnswers() {
+    try {
+      var _ = ClientSession.describe(setup, Deadline.in(GREETING_LIMIT, setup.env().ticker()));
+      return true;
+    } catch (IOException e) {
+      return false;
+    }
+  }
+}
