@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ClusterMessage;
@@ -82,7 +83,7 @@ final class Token {
     Transaction begun = null;
     try {
       begun = begin(begin);
-      known = Set.copyOf(others.inUse());
+      known = ImmutableSet.copyOf(others.inUse());
     } finally {
       lock.lock();
       try {
