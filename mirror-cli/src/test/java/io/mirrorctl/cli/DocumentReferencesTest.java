@@ -29,7 +29,16 @@ class DocumentReferencesTest {
 
   /** Names that stand between backquotes and are none of the project's classes. */
   private static final Set<String> OTHERS =
-      Set.of("FileChannel", "HashMap", "Set", "MirTrace", "MirrorRedoLabel", "MirrorRedoWrite");
+      Set.of(
+          "FileChannel",
+          "HashMap",
+          "Set",
+          "MirTrace",
+          "MirrorRedoLabel",
+          "MirrorRedoWrite",
+          "MirrorSumsLabel",
+          "MirrorSumsMarks",
+          "MirrorSumsValue");
 
   private static Stream<Path> files(Path directory, String end) {
     try (Stream<Path> all = Files.walk(directory)) {
