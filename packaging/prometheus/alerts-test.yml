@@ -17,6 +17,9 @@ tests:
       - {series: 'mirrorctl_cluster_node_up{instance="a:9809", cluster="c", node="n1"}', values: 1x480}
       - {series: 'mirrorctl_cluster_heads_without_address{instance="a:9809", cluster="c"}', values: 0x480}
       - {series: 'mirrorctl_disk_read_errors_total{instance="a:9809", array="vol", disk="/a"}', values: 3x480}
+      - {series: 'mirrorctl_disk_wrong_blocks_total{instance="a:9809", array="vol", disk="/a"}', values: 2x480}
+      - {series: 'mirrorctl_array_unresolved_blocks_total{instance="a:9809", array="vol"}', values: 1x480}
+      - {series: 'mirrorctl_array_sync_paused{instance="a:9809", array="vol", action="checksums"}', values: 1x480}
       - {series: 'mirrorctl_disk_request_duration_seconds_bucket{instance="a:9809", array="vol", disk="/a", request="read", le="0.01"}', values: 0+100x480}
       - {series: 'mirrorctl_disk_request_duration_seconds_bucket{instance="a:9809", array="vol", disk="/a", request="read", le="+Inf"}', values: 0+100x480}
     alert_rule_test:
@@ -30,6 +33,8 @@ tests:
       - {eval_time: 2h, alertname: MirrorOnePath}
       - {eval_time: 2h, alertname: MirrorArrayDegraded}
       - {eval_time: 2h, alertname: MirrorDiskReadErrors}
+      - {eval_time: 2h, alertname: MirrorDiskWrongData}
+      - {eval_time: 2h, alertname: MirrorDataDamaged}
       - {eval_time: 2h, alertname: MirrorDiskSlow}
       - {eval_time: 2h, alertname: MirrorCopyPaused}
 
@@ -154,6 +159,30 @@ tests:
             exp_annotations:
               summary: /a of vol cannot read some sectors
               description: "They were rewritten from another disk. If there are more and more: mirrorctl replace vol /a --with DISK"
+
+  - name: one disk holds wrong data, and later all do
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_disk_wrong_blocks_total{instance="a:9809", array="vol", disk="/a"}', values: 0x4 1x100}
+      - {series: 'mirrorctl_disk_wrong_blocks_total{instance="a:9809", array="vol", disk="/b"}', values: 0x105}
+      - {series: 'mirrorctl_array_unresolved_blocks_total{instance="a:9809", array="vol"}', values: 0x79 1x25}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: MirrorDiskWrongData
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "a:9809", array: vol, disk: /a}
+            exp_annotations:
+              summary: /a of vol held wrong data
+              description: "Another disk had the right data. If it happens again: mirrorctl replace vol /a --with DISK"
+      - {eval_time: 79m, alertname: MirrorDataDamaged}
+      - {eval_time: 81m, alertname: MirrorDiskWrongData}
+      - eval_time: 81m
+        alertname: MirrorDataDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:9809", array: vol}
+            exp_annotations:
+              summary: Data of vol match their checksums on no disk
+              description: mirrorctl check vol shows where. Restore the files there from a backup.
 
   - name: somebody has forgotten a paused recovery
     interval: 1m

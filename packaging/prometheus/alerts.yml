@@ -38,6 +38,13 @@ groups:
         annotations:
           summary: "ZooKeeper does not answer {{ $labels.instance }}, so requests to its shared arrays wait"
 
+      - alert: MirrorDataDamaged
+        expr: increase(mirrorctl_array_unresolved_blocks_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Data of {{ $labels.array }} match their checksums on no disk"
+          description: "mirrorctl check {{ $labels.array }} shows where. Restore the files there from a backup."
+
       - alert: MirrorNodeSilent
         expr: up{job="mirrorctl"} == 0
         for: 2m
@@ -76,6 +83,13 @@ groups:
           summary: "{{ $labels.disk }} of {{ $labels.array }} cannot read some sectors"
           description: "They were rewritten from another disk. If there are more and more: mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
 
+      - alert: MirrorDiskWrongData
+        expr: increase(mirrorctl_disk_wrong_blocks_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.disk }} of {{ $labels.array }} held wrong data"
+          description: "Another disk had the right data. If it happens again: mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
+
       - alert: MirrorDiskSlow
         expr: |
           histogram_quantile(0.99, sum by (instance, array, disk, le) (
@@ -86,7 +100,7 @@ groups:
           summary: "{{ $labels.disk }} of {{ $labels.array }} takes {{ $value | humanizeDuration }} for one request in a hundred"
 
       - alert: MirrorCopyPaused
-        expr: mirrorctl_array_sync_paused == 1
+        expr: mirrorctl_array_sync_paused{action!="checksums"} == 1
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -8,17 +9,26 @@ import java.io.IOException;
 import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
 @Command(
     name = "check",
     description = {
       "Compare all members, and list what differs.",
+      "If the array has checksums, they show which disk is wrong.",
       "Interrupting the command ends it."
     })
 final class CheckCommand extends NodeSubcommand {
   @Parameters(paramLabel = "NAME", description = "The array.")
   private String name;
+
+  @Option(
+      names = "--mend",
+      description =
+          "Rewrite what checksums prove wrong from a disk that is right, and end with 0 if that was"
+              + " all. Without checksums this changes nothing.")
+  private boolean mend;
 
   @Mixin private TestOption test;
 
@@ -28,16 +38,33 @@ final class CheckCommand extends NodeSubcommand {
   }
 
   private ExitCode check(Console console) throws IOException, InterruptedException {
-    var request = new NodeRequest.Scrub(array(name), false, Optional.empty());
+    var request = new NodeRequest.Scrub(array(name), false, Optional.empty(), mend);
     try (var breakOff = new BreakOff(node(), name)) {
-      ScrubResult result = Waiting.scrub(console, node(), request);
-      console.print(NodeReports.scrub(console, name, result));
+      ScrubResult result = scrub(console, request);
+      console.print(ScrubReports.of(console, name, result));
       return breakOff.ends(verdict(result));
     }
   }
 
+  /** The monthly check also runs between an upgrade and the restart of the node. */
+  private ScrubResult scrub(Console console, NodeRequest.Scrub request)
+      throws IOException, InterruptedException {
+    try {
+      return Waiting.scrub(console, node(), request);
+    } catch (CommandException e) {
+      if (!mend || e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      ScrubResult result =
+          Waiting.scrub(console, node(), new NodeRequest.Scrub(name, false, Optional.empty()));
+      console.note(
+          "the node is of an older release without checksums, so it has only compared; restart it with this one");
+      return result;
+    }
+  }
+
   private ExitCode verdict(ScrubResult result) {
-    if (result.mismatchBytes() > 0) {
+    if (result.leavesFaults()) {
       return ExitCode.FAILED;
     }
     return result.complete() ? ExitCode.DONE : test.isGiven() ? ExitCode.UNKNOWN : ExitCode.FAILED;

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command;
 
 import static com.google.common.collect.ImmutableSortedSet.toImmutableSortedSet;
 import static java.util.Comparator.naturalOrder;
+import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.output.Console;
@@ -29,6 +30,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.stream.IntStream;
+import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
@@ -134,6 +136,16 @@ final class CreateCommand extends DiskSubcommand {
   private boolean badBlockLog;
 
   @Option(
+      names = "--checksums",
+      description =
+          "Keep a checksum of every block, which shows the right disk when disks differ. They take a"
+              + " thousandth of each disk.")
+  private boolean checksums;
+
+  @Option(names = "--verify-reads", paramLabel = "all|cached", description = VerifyReads.HELP)
+  private @Nullable VerifyReads verifyReads;
+
+  @Option(
       names = "--assume-clean",
       description = "The members are equal already (all zero, say): nothing is resynced.")
   private boolean assumeClean;
@@ -172,6 +184,7 @@ final class CreateCommand extends DiskSubcommand {
   ExitCode run(Console console) throws IOException {
     BitmapKind kind = bitmapKind();
     checkSizes(kind);
+    checkChecksums(kind);
     List<String> typed = disks.stream().filter(disk -> !disk.equals(MISSING)).toList();
     if (typed.isEmpty()) {
       throw usage("an array needs a disk to begin with; name one beside %s", MISSING);
@@ -207,6 +220,9 @@ final class CreateCommand extends DiskSubcommand {
               force,
               badBlockLog,
               logicalBlock);
+      if (checksums) {
+        request = request.withChecksums(requireNonNullElse(verifyReads, VerifyReads.cached).reads);
+      }
       var plan = ArrayCreation.plan(request, Env.system());
       if (!dryRun) {
         plan.overwrite();
@@ -277,6 +293,18 @@ final class CreateCommand extends DiskSubcommand {
     }
     if (bitmapChunk != null && kind == BitmapKind.NONE) {
       throw usage("--bitmap-chunk and --bitmap none do not go together");
+    }
+  }
+
+  private void checkChecksums(BitmapKind kind) {
+    if (verifyReads != null && kind == BitmapKind.CLUSTERED) {
+      throw usage("reads of a clustered array are not verified; leave out --verify-reads");
+    }
+    if (verifyReads != null && !checksums) {
+      throw usage("--verify-reads needs --checksums");
+    }
+    if (checksums && kind == BitmapKind.NONE) {
+      throw usage("checksums need a write-intent bitmap; leave out --bitmap none");
     }
   }
 

@@ -39,7 +39,22 @@ final class CreationReport {
                 : "to be resynced when it is first assembled")
         .group("bitmap", "", bitmap(layout))
         .text("Bitmap", bitmapText(request, layout))
+        .addAll(checksums(request))
         .table("members", members(request))
+        .build();
+  }
+
+  private static Report checksums(ArrayCreation.Request request) {
+    if (request.checksums().isEmpty()) {
+      return Report.builder().data("checksums", null).build();
+    }
+    String reads =
+        request.bitmap() == BitmapKind.CLUSTERED
+            ? "none"
+            : request.checksums().get().name().toLowerCase(Locale.ROOT);
+    return Report.builder()
+        .group("checksums", "", Report.builder().data("verifyReads", reads).build())
+        .text("Checksums", "on, " + NodeReports.verified(reads))
         .build();
   }
 

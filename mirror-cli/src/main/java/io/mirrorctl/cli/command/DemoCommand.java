@@ -43,6 +43,12 @@ final class DemoCommand extends Subcommand {
   private boolean ha;
 
   @Option(
+      names = "--checksums",
+      description =
+          "Change bytes of one disk instead: checksums show which disk is right, the client reads the right data, and the disk is mended.")
+  private boolean checksums;
+
+  @Option(
       names = "--input",
       paramLabel = "FILE",
       description = "The data to be mirrored; else a large file of the running Java.")
@@ -67,6 +73,9 @@ final class DemoCommand extends Subcommand {
     if (size.bytes() < 1) {
       throw usage("--size %s: there has to be something to copy", size);
     }
+    if (ha && checksums) {
+      throw usage("--ha and --checksums are two demos; choose one");
+    }
     logErrorsOnly(); // that a killed node is gone is no news here
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
     var wish =
@@ -75,9 +84,12 @@ final class DemoCommand extends Subcommand {
             size.bytes(),
             keep.map(path -> path.toAbsolutePath().normalize()));
     var demo = new Demo(new Screen(console), Env.system());
-    Report report = ha ? report(demo.runHeads(wish)) : report(demo.run(wish));
+    Report report =
+        checksums
+            ? report(demo.runChecksums(wish))
+            : ha ? report(demo.runHeads(wish)) : report(demo.run(wish));
     if (console.isForPeople()) {
-      console.out().print(NEXT);
+      console.out().print(checksums ? NEXT.replace("create vol", "create --checksums vol") : NEXT);
       console.out().flush();
     } else {
       console.print(report);
@@ -107,6 +119,16 @@ final class DemoCommand extends Subcommand {
         .data("unansweredBytes", outcome.unansweredBytes())
         .data("longestWriteMillis", outcome.longestWriteMillis())
         .data("takeoverMillis", outcome.takeoverMillis())
+        .build();
+  }
+
+  private static Report report(Demo.ChecksumsOutcome outcome) {
+    return Report.builder()
+        .data("bytes", outcome.bytes())
+        .data("sha256", outcome.sha256())
+        .data("changedBlocks", outcome.changedBlocks())
+        .data("mendedByReads", outcome.mendedByReads())
+        .data("mendedByCheck", outcome.mendedByCheck())
         .build();
   }
 

@@ -70,6 +70,7 @@ final class ExamineCommand extends DiskSubcommand {
     var raw = RawSuperblock.read(device, superblock.superOffset());
     if (raw.isPresent()) {
       SuperblockReport.add(metadata, superblock, raw.get(), report);
+      ChecksumReport.add(device, metadata, superblock, report);
       ClaimReport.add(device, metadata, superblock.setUuid(), report);
     }
   }

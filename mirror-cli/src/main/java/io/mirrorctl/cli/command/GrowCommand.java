@@ -3,10 +3,15 @@ package io.mirrorctl.cli.command;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
@@ -15,7 +20,7 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "grow",
     description = {
-      "Change an array's members, size, bitmap or logical blocks.",
+      "Change an array's members, size, bitmap or checksums.",
       "This counts for all nodes that have the array. An attached device grows within seconds; other"
           + " NBD clients see a new size when they connect anew."
     })
@@ -77,17 +82,41 @@ final class GrowCommand extends NodeSubcommand {
   private Integer logicalBlock;
 
   @Option(
+      names = "--checksums",
+      paramLabel = "on|off",
+      description = {
+        "Checksums show the right disk when disks differ. They need a thousandth of each disk after the"
+            + " array's end, and are made in the background, also after each change of --size.",
+        "Both changes work only while this node alone has the array. A change of --bitmap needs them off."
+      })
+  private @Nullable Switch checksums;
+
+  @Option(names = "--verify-reads", paramLabel = "all|cached", description = VerifyReads.HELP)
+  private @Nullable VerifyReads verifyReads;
+
+  @Option(
       names = "--assume-clean",
       description = "What is new is the same on all disks, so that it need not be copied.")
   private boolean assumeClean;
 
-  @Option(names = "--wait", description = "Return when everything is copied.")
+  @Option(
+      names = "--wait",
+      description = "Return when everything is copied; with --checksums on, when they are made.")
   private boolean wait;
 
   @Mixin private DryRunOption dryRun;
 
+  /** As users write it. */
+  enum Switch {
+    on,
+    off
+  }
+
   @Override
   ExitCode run(Console console) throws IOException, InterruptedException {
+    if (checksums != null || verifyReads != null) {
+      return changeChecksums(console);
+    }
     if (logicalBlock != null) {
       return changeLogicalBlocks(console);
     }
@@ -95,7 +124,8 @@ final class GrowCommand extends NodeSubcommand {
       return changeBitmap(console);
     }
     if (members == null && size == null) {
-      throw usage("nothing to grow: give --members, --size, --bitmap or --logical-block-size");
+      throw usage(
+          "nothing to grow: give --members, --size, --bitmap, --logical-block-size or --checksums");
     }
     if (bitmapChunk != null || nodes != null) {
       throw usage("--bitmap-chunk and --nodes go with --bitmap");
@@ -123,6 +153,37 @@ final class GrowCommand extends NodeSubcommand {
     } else {
       change(console, grow, name, wait);
     }
+    return ExitCode.DONE;
+  }
+
+  private ExitCode changeChecksums(Console console) throws IOException, InterruptedException {
+    if (Stream.of(members, size, bitmap, bitmapChunk, nodes, logicalBlock)
+            .anyMatch(Objects::nonNull)
+        || assumeClean) {
+      throw usage(
+          "--checksums and --verify-reads go alone: change the rest by a command of its own");
+    }
+    if (checksums == Switch.off && verifyReads != null) {
+      throw usage("--checksums off and --verify-reads contradict each other");
+    }
+    var change =
+        new NodeRequest.ChangeChecksums(
+            array(name),
+            Optional.ofNullable(checksums).map(Switch.on::equals),
+            Optional.ofNullable(verifyReads).map(typed -> typed.reads));
+    if (dryRun.isGiven()) {
+      tryOnly(console, change);
+      return ExitCode.DONE;
+    }
+    ArrayDetail array = ask(console, change);
+    if (wait && checksums == Switch.on) {
+      array =
+          Waiting.await(
+              console,
+              node(),
+              new NodeRequest.Wait(name, NodeRequest.Wait.Until.CHECKSUMS, OptionalLong.empty()));
+    }
+    tell(console, array, after -> "checksums: " + NodeReports.checksums(after));
     return ExitCode.DONE;
   }
 

@@ -10,7 +10,6 @@ import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanResult;
-import io.mirrorctl.node.daemon.ScrubResult;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.util.List;
@@ -51,6 +50,7 @@ final class NodeReports {
     if (array.logicalBlockBytes() != 0) {
       report.text("Logical block", array.logicalBlockBytes() + " bytes");
     }
+    addChecksums(report, array);
     if (array.slots().size() > 1) {
       report.text("Slots", slots(array.slots()));
     }
@@ -64,6 +64,49 @@ final class NodeReports {
         .table("members", array.members().stream().map(NodeReports::member).toList())
         .items("slots", array.slots().stream().map(NodeReports::slot).toList())
         .build();
+  }
+
+  private static void addChecksums(Report.Builder report, ArrayDetail array) {
+    if (array.checksums().isEmpty()) {
+      report.data("checksums", null);
+      return;
+    }
+    ArrayDetail.ChecksumState on = array.checksums().get();
+    report
+        .text("Checksums", checksums(array))
+        .group(
+            "checksums",
+            "",
+            Report.builder()
+                .data("coveredBytes", on.coveredBytes())
+                .data("verifyReads", on.verifyReads())
+                .data("unresolvedBlocks", on.unresolvedBlocks())
+                .build());
+    if (on.unresolvedBlocks() > 0) {
+      report.text(
+          "Unresolved",
+          "%s matched on no disk; mirrorctl check %s shows what is left"
+              .formatted(blocks(on.unresolvedBlocks(), ""), array.name()));
+    }
+  }
+
+  /** How far checksums protect an array, in words. */
+  static String checksums(ArrayDetail array) {
+    return array
+        .checksums()
+        .map(on ->
+            "on, %d %% covered, %s"
+                .formatted(100 * on.coveredBytes() / array.sizeBytes(), verified(on.verifyReads())))
+        .orElse("off");
+  }
+
+  /** A value of {@code verifyReads} in words. */
+  static String verified(String reads) {
+    return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
+  }
+
+  private static String blocks(long count, String kind) {
+    return "%d %s%s".formatted(count, kind, count == 1 ? "block" : "blocks");
   }
 
   /** Which node has which slot, as in {@code 0 n1, 1 n2}. */
@@ -128,6 +171,7 @@ final class NodeReports {
         .field("readErrors", "Read errors", member.readErrors())
         .field("path", "Disk", member.path())
         .data("badBytes", member.badBytes())
+        .data("wrongBlocks", member.wrongBlocks())
         .data("writeMostly", member.writeMostly())
         .field("cause", "", member.cause().orElse(null))
         .build();
@@ -136,6 +180,7 @@ final class NodeReports {
   private static String stateOf(ArrayDetail.Member member) {
     return member.state()
         + (member.badBytes() > 0 ? ", " + ByteSize.text(member.badBytes()) + " bad" : "")
+        + (member.wrongBlocks() > 0 ? ", " + blocks(member.wrongBlocks(), "wrong ") : "")
         + (member.writeMostly() ? ", write-mostly" : "")
         + member.cause().map(cause -> ": " + cause).orElse("");
   }
@@ -326,61 +371,5 @@ final class NodeReports {
         .data("paused", sync.paused())
         .data("mismatchBytes", here ? sync.mismatchBytes() : null)
         .build();
-  }
-
-  /** What a check or repair found. */
-  static Report scrub(Console console, String array, ScrubResult result) {
-    return console.isForPeople() ? scrubText(array, result) : scrubData(array, result);
-  }
-
-  private static Report scrubData(String array, ScrubResult result) {
-    return Report.builder()
-        .data("array", array)
-        .data("action", result.action())
-        .data("complete", result.complete())
-        .data("checkedBytes", result.checkedBytes())
-        .data("mismatchBytes", result.mismatchBytes())
-        .items("mismatches", result.mismatches().stream().map(NodeReports::mismatch).toList())
-        .build();
-  }
-
-  private static Report mismatch(ScrubResult.Range range) {
-    return Report.builder()
-        .data("firstSector", range.firstSector())
-        .data("lastSector", range.lastSector())
-        .data("groups", range.groups())
-        .build();
-  }
-
-  private static Report scrubText(String array, ScrubResult result) {
-    Report.Builder report =
-        Report.builder()
-            .line(
-                "%s of %s %s: %s compared, %s"
-                    .formatted(
-                        result.action(),
-                        array,
-                        result.complete() ? "done" : "broken off",
-                        ByteSize.text(result.checkedBytes()),
-                        verdict(result)));
-    for (ScrubResult.Range range : result.mismatches()) {
-      report.line(
-          "  sectors %d..%d differ: %s"
-              .formatted(
-                  range.firstSector(),
-                  range.lastSector(),
-                  range.groups().stream()
-                      .map(group -> String.join(" = ", group))
-                      .collect(Collectors.joining(" / "))));
-    }
-    return report.build();
-  }
-
-  private static String verdict(ScrubResult result) {
-    if (result.mismatchBytes() == 0) {
-      return "no differences";
-    }
-    return ByteSize.text(result.mismatchBytes())
-        + (result.action().equals("repair") ? " differed and were made equal" : " differ");
   }
 }

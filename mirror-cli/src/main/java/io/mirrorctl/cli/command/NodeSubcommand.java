@@ -169,7 +169,8 @@ abstract class NodeSubcommand extends Subcommand {
     tell(console, ask(console, request), deed);
   }
 
-  private static void tell(
+  /** Says what was done, and how the array is now. */
+  static void tell(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
     if (deed != null && console.isForPeople()) {
       console.print(Report.builder().line(deed.apply(array)).build());

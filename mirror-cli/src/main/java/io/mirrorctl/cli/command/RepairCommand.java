@@ -24,8 +24,8 @@ final class RepairCommand extends NodeSubcommand {
       names = "--from",
       paramLabel = "DISK",
       description =
-          "Whose data is right; else that which readers see now. Sectors that no disk holds stay"
-              + " errors without it.")
+          "Whose data is right, even against checksums. Else the disk that matches them, or the one that"
+              + " readers see now. Sectors that no disk holds stay errors without it.")
   private String from;
 
   @Override
@@ -34,7 +34,7 @@ final class RepairCommand extends NodeSubcommand {
         new NodeRequest.Scrub(array(name), true, Optional.ofNullable(from).map(this::disk));
     try (var breakOff = new BreakOff(node(), name)) {
       ScrubResult result = Waiting.scrub(console, node(), request);
-      console.print(NodeReports.scrub(console, name, result));
+      console.print(ScrubReports.of(console, name, result));
       return breakOff.ends(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
     }
   }

@@ -16,9 +16,10 @@ final class WaitCommand extends NodeSubcommand {
 
   @Option(
       names = "--for",
-      paramLabel = "idle|in-sync",
+      paramLabel = "idle|in-sync|checksums",
       defaultValue = "idle",
-      description = "idle: nothing is copied or checked; in-sync: and no member is missing.")
+      description =
+          "idle: nothing is copied or checked; in-sync: and no member is missing; checksums: idle, and all data have checksums.")
   private String until;
 
   @Option(
@@ -40,7 +41,8 @@ final class WaitCommand extends NodeSubcommand {
     return switch (until) {
       case "idle" -> NodeRequest.Wait.Until.IDLE;
       case "in-sync" -> NodeRequest.Wait.Until.IN_SYNC;
-      default -> throw usage("--for takes idle or in-sync, not %s", until);
+      case "checksums" -> NodeRequest.Wait.Until.CHECKSUMS;
+      default -> throw usage("--for takes idle, in-sync or checksums, not %s", until);
     };
   }
 

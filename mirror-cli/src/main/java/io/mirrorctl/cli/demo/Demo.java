@@ -87,7 +87,17 @@ public final class Demo {
       long longestWriteMillis,
       long takeoverMillis) {}
 
-  /** A story of two nodes. */
+  /**
+   * What checksums have shown.
+   *
+   * @param bytes of the input
+   * @param sha256 of the input, and of what the mirror gave back
+   * @param changedBlocks on one disk, of which reads have mended some, and a check the rest
+   */
+  public record ChecksumsOutcome(
+      long bytes, String sha256, long changedBlocks, long mendedByReads, long mendedByCheck) {}
+
+  /** A story of a mirror. */
   @FunctionalInterface
   private interface Story<T> {
     T tell(DemoInput input, DemoScenes scenes) throws IOException, InterruptedException;
@@ -100,15 +110,22 @@ public final class Demo {
 
   /** Runs the story; no process and no file remains except those to be kept. */
   public Outcome run(Wish wish) throws IOException, InterruptedException {
-    return run(wish, (input, scenes) -> new DemoStory(input, scenes).tell());
+    return run(
+        wish, DemoScenes.NODES.size(), (input, scenes) -> new DemoStory(input, scenes).tell());
   }
 
   /** The same with an initiator that reaches the mirror by both nodes, and outlives one. */
   public HeadsOutcome runHeads(Wish wish) throws IOException, InterruptedException {
-    return run(wish, (input, scenes) -> new HeadsStory(input, scenes).tell());
+    return run(
+        wish, DemoScenes.NODES.size(), (input, scenes) -> new HeadsStory(input, scenes).tell());
   }
 
-  private <T> T run(Wish wish, Story<T> story) throws IOException, InterruptedException {
+  /** Another story: one node, and a disk whose data change by themselves. */
+  public ChecksumsOutcome runChecksums(Wish wish) throws IOException, InterruptedException {
+    return run(wish, 1, (input, scenes) -> new ChecksumsStory(input, scenes).tell());
+  }
+
+  private <T> T run(Wish wish, int nodes, Story<T> story) throws IOException, InterruptedException {
     try (DemoInput input = DemoInput.open(wish.input(), wish.mostBytes())) {
       Path scratch = Files.createTempDirectory("mirrorctl-demo-");
       Path place = wish.keep().orElse(scratch);
@@ -116,7 +133,7 @@ public final class Demo {
       Thread cleaner = new Thread(() -> clean(cluster, scratch), "mirror-demo-cleaner");
       Runtime.getRuntime().addShutdownHook(cleaner);
       try {
-        return story.tell(input, scenes(input, place, cluster));
+        return story.tell(input, scenes(input, place, nodes, cluster));
       } catch (IOException | RuntimeException | Error e) {
         if (cluster.isClosed()) {
           new CountDownLatch(1)
@@ -134,10 +151,11 @@ public final class Demo {
     }
   }
 
-  private DemoScenes scenes(DemoInput input, Path place, DemoCluster cluster) throws IOException {
+  private DemoScenes scenes(DemoInput input, Path place, int nodes, DemoCluster cluster)
+      throws IOException {
     make(place);
     checkRoom(place, input.bytes());
-    var disks = new TwoDisks(place, DemoScenes.NODES.size());
+    var disks = new TwoDisks(place, nodes);
     for (Path file : disks.files()) {
       checkFree(file);
     }

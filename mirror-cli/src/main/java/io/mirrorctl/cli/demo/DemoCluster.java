@@ -67,6 +67,12 @@ final class DemoCluster implements AutoCloseable {
             .add("--session-timeout", SESSION.toSeconds() + "s")
             .addAll(more)
             .build();
+    return spawnAlone(name, options);
+  }
+
+  /** The same for a node that needs no cluster. */
+  synchronized DemoNode spawnAlone(String name, List<String> options) throws IOException {
+    checkOpen();
     DemoNode node = DemoNode.spawn(name, scratch, log(name), options);
     nodes.add(node);
     return node;

@@ -19,7 +19,7 @@ import java.util.OptionalLong;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
-/** What every story has: two nodes that share a mirror, of which the second outlives the first. */
+/** What stories have in common: a mirror, and nodes of which the last one outlives the others. */
 final class DemoScenes {
   static final List<String> NODES = List.of("n1", "n2");
   static final String ARRAY = "demo";
@@ -97,6 +97,16 @@ final class DemoScenes {
         nodes.getFirst().pid(), nodes.getLast().pid(), zookeeper);
   }
 
+  /** Starts one node without a cluster, which takes the mirror into use. */
+  DemoNode startAlone() throws IOException, InterruptedException {
+    DemoNode node = cluster.spawnAlone(NODES.getFirst(), List.of());
+    nodes.add(node);
+    node.awaitReady(env);
+    List<String> paths = disks.files().stream().map(Path::toString).toList();
+    node.client().ask(new NodeRequest.Assemble(ARRAY, paths, false, false, false, false));
+    return node;
+  }
+
   /** SIGKILL for the first node; the takeover is timed from now on, whatever else happens. */
   void killFirst() {
     long killed = env.millis();
@@ -153,14 +163,16 @@ final class DemoScenes {
     require(left.differing().isEmpty(), "the disks still differ in chunks %s", left.differing());
   }
 
-  /** Stops the second node, looks at what is left, and ends the story. */
+  /** Stops the last node, looks at what is left, and ends the story. */
   void end() throws IOException, InterruptedException {
     int status = second().terminate();
     require(status == 0, "node %s ended with status %d", second().name(), status);
     TwoDisks.Traces traces = disks.inspect();
     require(traces.differing().isEmpty(), "the disks differ in chunks %s", traces.differing());
     require(traces.dirty().isEmpty(), "the stopped array calls chunks %s dirty", traces.dirty());
-    step("n2 is stopped and the disks are compared byte by byte: equal, and their bitmaps clean.");
+    step(
+        "%s is stopped and the disks are compared byte by byte: equal, and their bitmaps clean.",
+        second().name());
     teller.tell("All of it held. It took %s.".formatted(seconds(env.millis() - began)));
   }
 

@@ -1,5 +1,8 @@
 package io.mirrorctl.cli.soak;
 
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
@@ -12,12 +15,13 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.BitSet;
 import java.util.List;
 
-/** The two member files of an array that nodes share, looked at past the nodes. */
+/** The two member files of an array, looked at past the nodes. */
 public final class TwoDisks {
   /** Of the bitmap. */
   public static final int CHUNK_BYTES = 1 << 20;
@@ -44,6 +48,38 @@ public final class TwoDisks {
   public void create(String array, String cluster, long arrayBytes, Env env) throws IOException {
     new NewFiles(files, arrayBytes + METADATA_ROOM, arrayBytes, CHUNK_BYTES)
         .make(array, BitmapKind.CLUSTERED, cluster, nodes, env);
+  }
+
+  /** The same for one node, with checksums. */
+  public void createWithChecksums(String array, long arrayBytes) throws IOException {
+    for (Path path : files) {
+      try (var file = new RandomAccessFile(path.toFile(), "rw")) {
+        file.setLength(arrayBytes + arrayBytes / 100 + 5 * METADATA_ROOM);
+      }
+    }
+    NewArray wanted =
+        NewArray.of(array, files.getFirst().toString(), files.getLast().toString())
+            .withSizeBytes(arrayBytes)
+            .withAssumeClean()
+            .withChecksums(Checksums.Verify.CACHED);
+    LocalMirror.create(wanted).close();
+  }
+
+  /** Turns over the bits of these bytes of the array on the first disk, as a faulty disk might. */
+  public void spoilFirst(long... offsets) throws IOException {
+    long start;
+    try (BlockDevice disk = FileDevice.open(files.getFirst(), new DeviceAccess.ReadOnly())) {
+      start = superblock(disk).dataOffset() * SectorRange.SECTOR_BYTES;
+    }
+    try (var file = new RandomAccessFile(files.getFirst().toFile(), "rw")) {
+      for (long offset : offsets) {
+        file.seek(start + offset);
+        int old = file.read();
+        file.seek(start + offset);
+        file.write(~old);
+      }
+      file.getFD().sync();
+    }
   }
 
   /**

@@ -153,6 +153,11 @@ class InsightCommandsTest {
     one.done("remove", "own", own.get(1));
     one.done("sync", "own", "--pause");
     one.done("add", "own", own.get(1), "--force");
+    List<Path> summed = CommandRig.disks(directory, BitmapKind.INTERNAL, "s", "t");
+    one.done("assemble", "summed", summed.get(0), summed.get(1));
+    one.done("grow", "summed", "--size", "4M", "--force");
+    one.done("sync", "summed", "--pause");
+    one.done("grow", "summed", "--checksums", "on");
 
     await().untilAsserted(() -> assertAllIsTold(metrics(one))); // a lease may just be over
     two.done("leave");

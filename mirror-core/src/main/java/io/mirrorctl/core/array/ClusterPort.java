@@ -126,6 +126,11 @@ public interface ClusterPort {
     return beginResync();
   }
 
+  /** The same for a node that only makes checksums. */
+  default Permit beginFill() throws IOException, InterruptedException {
+    return beginCheck();
+  }
+
   /**
    * The same for something short that a client waits for: the node with the permit for a resync
    * sees it {@link Permit#isWanted wanted}.

@@ -27,6 +27,7 @@ import java.util.stream.Stream;
  *     of a cluster; the array is for one host otherwise
  * @param assumeClean the disks are equal already, as new files are: nothing is copied at first
  * @param force also take disks that hold something, which is lost
+ * @param checksums which reads are verified; empty for an array without checksums
  */
 public record NewArray(
     String name,
@@ -35,7 +36,8 @@ public record NewArray(
     long sizeBytes,
     int nodes,
     boolean assumeClean,
-    boolean force) {
+    boolean force,
+    Optional<Checksums.Verify> checksums) {
 
   /**
    * Checks what can be checked without the disks.
@@ -61,6 +63,18 @@ public record NewArray(
     checkArgument(nodes >= 1 && nodes <= 256, "%s nodes: 1 to 256 are expected", nodes);
   }
 
+  /** Without checksums. */
+  public NewArray(
+      String name,
+      List<String> disks,
+      List<String> spares,
+      long sizeBytes,
+      int nodes,
+      boolean assumeClean,
+      boolean force) {
+    this(name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.empty());
+  }
+
   /** An array that uses these disks whole. */
   public static NewArray of(String name, String... disks) {
     return new NewArray(
@@ -76,32 +90,45 @@ public record NewArray(
         sizeBytes,
         nodes,
         assumeClean,
-        force);
+        force,
+        checksums);
   }
 
   /** The same with spares. */
   public NewArray withSpares(String... value) {
-    return new NewArray(name, disks, List.of(value), sizeBytes, nodes, assumeClean, force);
+    return new NewArray(
+        name, disks, List.of(value), sizeBytes, nodes, assumeClean, force, checksums);
   }
 
   /** The same, with so much of each disk. */
   public NewArray withSizeBytes(long value) {
-    return new NewArray(name, disks, spares, value, nodes, assumeClean, force);
+    return new NewArray(name, disks, spares, value, nodes, assumeClean, force, checksums);
   }
 
   /** The same for so many nodes at once. */
   public NewArray withNodes(int value) {
-    return new NewArray(name, disks, spares, sizeBytes, value, assumeClean, force);
+    return new NewArray(name, disks, spares, sizeBytes, value, assumeClean, force, checksums);
   }
 
   /** The same of disks that are equal already. */
   public NewArray withAssumeClean() {
-    return new NewArray(name, disks, spares, sizeBytes, nodes, true, force);
+    return new NewArray(name, disks, spares, sizeBytes, nodes, true, force, checksums);
   }
 
   /** The same, although the disks hold something, which is lost. */
   public NewArray withForce() {
-    return new NewArray(name, disks, spares, sizeBytes, nodes, assumeClean, true);
+    return new NewArray(name, disks, spares, sizeBytes, nodes, assumeClean, true, checksums);
+  }
+
+  /**
+   * The same with checksums, which take a thousandth of each disk. A disk that does not match them
+   * is mended from another one.
+   *
+   * @param reads an array for several nodes takes only {@code CACHED}, and verifies no reads
+   */
+  public NewArray withChecksums(Checksums.Verify reads) {
+    return new NewArray(
+        name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.of(reads));
   }
 
   /** Members, then spares. */
@@ -116,20 +143,22 @@ public record NewArray(
    * @param cluster whose nodes are to share the array; empty: it is for this host
    */
   public ArrayCreation.Request on(List<? extends BlockDevice> open, Optional<String> cluster) {
-    return new ArrayCreation.Request(
-        cluster
-            .map(shared -> SetName.inSuperblock(shared, name))
-            .orElseGet(() -> SetName.onHost(HostName.ours(), name)),
-        open.subList(0, disks.size()),
-        open.subList(disks.size(), open.size()),
-        List.of(),
-        cluster.isPresent() ? BitmapKind.CLUSTERED : BitmapKind.INTERNAL,
-        nodes,
-        cluster.orElse(""),
-        0,
-        sizeBytes / SectorRange.SECTOR_BYTES,
-        assumeClean,
-        force,
-        false);
+    var request =
+        new ArrayCreation.Request(
+            cluster
+                .map(shared -> SetName.inSuperblock(shared, name))
+                .orElseGet(() -> SetName.onHost(HostName.ours(), name)),
+            open.subList(0, disks.size()),
+            open.subList(disks.size(), open.size()),
+            List.of(),
+            cluster.isPresent() ? BitmapKind.CLUSTERED : BitmapKind.INTERNAL,
+            nodes,
+            cluster.orElse(""),
+            0,
+            sizeBytes / SectorRange.SECTOR_BYTES,
+            assumeClean,
+            force,
+            false);
+    return checksums.map(request::withChecksums).orElse(request);
   }
 }

@@ -3,7 +3,7 @@
  *
  * <p>API: {@link NewArray}, {@link NewFiles}, {@link MirrorArray}, {@link Members}, {@link DryRun},
  * {@link ArrayOptions}, {@link ReadPolicy}, {@link ArrayStatus}, {@link MemberState}, {@link
- * ArrayEvent}, {@link ArrayException} and {@link Scrubbing.Correction}. The rest may change in any
- * release.
+ * ArrayEvent}, {@link ArrayException}, {@link Checksums.Verify} and {@link Scrubbing.Correction}.
+ * The rest may change in any release.
  */
 package io.mirrorctl.core.array;

@@ -109,6 +109,18 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
+  /** As {@link #isIdle}, but the making of checksums does not count. */
+  public boolean isSettled() {
+    lock.lock();
+    try {
+      return (running == null || running == fill)
+          && requested == null
+          && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone()));
+    } finally {
+      lock.unlock();
+    }
+  }
+
   private boolean isDone() {
     return array.sync().isIdle();
   }
@@ -314,12 +326,13 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
-    if (request == null && isDone() && !isFillDue()) {
+    boolean onlyFills = request == null && isDone();
+    if (onlyFills && !isFillDue()) {
       return;
     }
     ClusterPort.Permit turn;
     try {
-      turn = permit();
+      turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
       if (request != null) { // kept, it would be work at once
@@ -329,6 +342,7 @@ public final class SyncThread implements AutoCloseable {
     }
     try (ClusterPort.Permit permit = turn) {
       array.checksums().work().beginTurn();
+      copyDue &= !onlyFills; // other nodes do not wait for such a turn; a copy takes its own
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(new CopyAction(pass.get(), permit, new Pace(env, array::clientRequests), this, env));
@@ -355,7 +369,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /** Waits for other nodes to be done; {@link #close} ends it. */
-  private ClusterPort.Permit permit() throws IOException, InterruptedException {
+  private ClusterPort.Permit permit(boolean onlyFills) throws IOException, InterruptedException {
     lock.lock();
     try {
       if (stopping) {
@@ -366,7 +380,9 @@ public final class SyncThread implements AutoCloseable {
       lock.unlock();
     }
     try {
-      return isDone() ? cluster.beginCheck() : cluster.beginResync();
+      return onlyFills
+          ? cluster.beginFill()
+          : isDone() ? cluster.beginCheck() : cluster.beginResync();
     } finally {
       lock.lock();
       try {

@@ -55,7 +55,7 @@ abstract class SyncSetup {
             ClusterPort.class.getClassLoader(),
             new Class<?>[] {ClusterPort.class},
             (_, method, args) ->
-                Set.of("beginResync", "beginCheck").contains(method.getName())
+                Set.of("beginResync", "beginCheck", "beginFill").contains(method.getName())
                     ? turn.call()
                     : method.invoke(alone, args));
   }

@@ -187,6 +187,11 @@ final class ArrayPort implements ClusterPort {
   }
 
   @Override
+  public Permit beginFill() throws IOException, InterruptedException {
+    return turns.fill();
+  }
+
+  @Override
   public Permit beginRepair() throws IOException, InterruptedException {
     return turns.repair();
   }

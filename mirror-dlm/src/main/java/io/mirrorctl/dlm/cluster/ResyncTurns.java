@@ -40,12 +40,14 @@ final class ResyncTurns {
   private enum Kind {
     RESYNC,
     CHECK,
+    FILL,
     REPAIR;
 
     private LockRequest request() {
       return switch (this) {
         case RESYNC -> LockRequest.to(LockMode.PW);
         case CHECK -> LockRequest.to(LockMode.PW).noting(Copier.CHECKS);
+        case FILL -> LockRequest.to(LockMode.PW).noting(Copier.FILLS);
         case REPAIR -> LockRequest.to(LockMode.EX);
       };
     }
@@ -87,6 +89,11 @@ final class ResyncTurns {
   /** The same, to scrub. */
   Permit check() throws IOException, InterruptedException {
     return turn(Kind.CHECK);
+  }
+
+  /** The same, to make checksums. */
+  Permit fill() throws IOException, InterruptedException {
+    return turn(Kind.FILL);
   }
 
   private Permit turn(Kind kind) throws IOException, InterruptedException {

@@ -82,10 +82,13 @@ class SharedResyncTest {
       ClusterRig.Node second = rig.node(2);
       await().atMost(PATIENCE).until(() -> copier(first).isEmpty());
       try (ClusterPort.Permit _ = second.array().port().beginResync()) {
-        assertThat(copier(first)).contains(new Copier(second.array().slot(), false));
+        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.COPY));
       }
       try (ClusterPort.Permit _ = second.array().port().beginCheck()) {
-        assertThat(copier(first)).contains(new Copier(second.array().slot(), true));
+        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.CHECK));
+      }
+      try (ClusterPort.Permit _ = second.array().port().beginFill()) {
+        assertThat(copier(first)).contains(new Copier(second.array().slot(), Copier.Work.FILL));
       }
       assertThat(copier(first)).isEmpty();
     }

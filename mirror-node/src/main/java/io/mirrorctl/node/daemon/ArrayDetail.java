@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MdUuid;
@@ -22,6 +23,7 @@ import java.util.stream.Stream;
  * @param slots of the bitmap that somebody has
  * @param notices what assembly found worth saying, and what the node's configuration lacks to find
  *     the array so again
+ * @param checksums empty, and left out for the sake of older readers, if the array has none
  */
 public record ArrayDetail(
     String name,
@@ -38,7 +40,54 @@ public record ArrayDetail(
     List<Member> members,
     List<Slot> slots,
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
-    List<String> notices) {
+    List<String> notices,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<ChecksumState> checksums) {
+
+  /** Of an array without checksums. */
+  public ArrayDetail(
+      String name,
+      String setName,
+      String uuid,
+      String level,
+      long sizeBytes,
+      String state,
+      boolean readOnly,
+      long events,
+      int raidDisks,
+      int logicalBlockBytes,
+      Bitmap bitmap,
+      List<Member> members,
+      List<Slot> slots,
+      Optional<SyncState> sync,
+      List<String> notices) {
+    this(
+        name,
+        setName,
+        uuid,
+        level,
+        sizeBytes,
+        state,
+        readOnly,
+        events,
+        raidDisks,
+        logicalBlockBytes,
+        bitmap,
+        members,
+        slots,
+        sync,
+        notices,
+        Optional.empty());
+  }
+
+  /**
+   * The checksums of an array.
+   *
+   * @param coveredBytes how much of the array has them; the rest gets them in the background
+   * @param verifyReads all, cached, or none on a shared array
+   * @param unresolvedBlocks how often a block of 4096 bytes matched its checksum on no disk, on
+   *     this node since assembly
+   */
+  public record ChecksumState(long coveredBytes, String verifyReads, long unresolvedBlocks) {}
 
   /** The write-intent bitmap; its kind is clustered, internal or none. */
   public record Bitmap(String kind, long chunkBytes) {}
@@ -51,6 +100,8 @@ public record ArrayDetail(
    * @param readErrors since assembly
    * @param badBytes in its bad-block log: they are read and written elsewhere
    * @param cause why it is faulty
+   * @param wrongBlocks of 4096 bytes that did not match their checksums while another disk did, on
+   *     this node since assembly; 0 is left out for the sake of older readers
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)
   public record Member(
@@ -60,7 +111,21 @@ public record ArrayDetail(
       int readErrors,
       long badBytes,
       boolean writeMostly,
-      Optional<String> cause) {}
+      Optional<String> cause,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) long wrongBlocks) {
+
+    /** Without wrong blocks. */
+    public Member(
+        int index,
+        String path,
+        String state,
+        int readErrors,
+        long badBytes,
+        boolean writeMostly,
+        Optional<String> cause) {
+      this(index, path, state, readErrors, badBytes, writeMostly, cause, 0);
+    }
+  }
 
   /**
    * A slot of the bitmap and the node that holds it.
@@ -79,6 +144,7 @@ public record ArrayDetail(
   static ArrayDetail of(NodeArray array, SlotNames slots, Optional<String> gap) {
     ArrayStatus status = array.status();
     Optional<SyncState> sync = slots.sync(array);
+    Optional<Checksums.Status> checksums = array.mirror().checksums().status();
     return new ArrayDetail(
         array.name(),
         status.setName(),
@@ -91,7 +157,7 @@ public record ArrayDetail(
         status.raidDisks(),
         status.logicalBlockBytes(),
         new Bitmap(status.bitmapKind().name().toLowerCase(Locale.ROOT), status.bitmapChunkBytes()),
-        status.members().stream().map(ArrayDetail::member).toList(),
+        status.members().stream().map(member -> member(member, checksums)).toList(),
         slots.of(array),
         sync,
         Stream.of(
@@ -100,10 +166,16 @@ public record ArrayDetail(
                 gap.stream(),
                 DiskIoReport.ofProcess().notice().stream())
             .flatMap(notice -> notice)
-            .toList());
+            .toList(),
+        checksums.map(on ->
+            new ChecksumState(
+                on.coveredBytes(),
+                array.shared().isPresent() ? "none" : on.verify().name().toLowerCase(Locale.ROOT),
+                on.unresolvedBlocks())));
   }
 
-  private static Member member(ArrayStatus.MemberStatus member) {
+  private static Member member(
+      ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
     return new Member(
         member.state().receives() ? member.role() : -1,
         member.disk(),
@@ -113,7 +185,8 @@ public record ArrayDetail(
         member.writeMostly(),
         member.state() instanceof MemberState.Faulty faulty
             ? Optional.of(faulty.cause())
-            : Optional.empty());
+            : Optional.empty(),
+        checksums.map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L)).orElse(0L));
   }
 
   /**

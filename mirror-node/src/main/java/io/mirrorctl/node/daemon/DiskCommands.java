@@ -13,8 +13,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * Changes the disks of arrays, their number and size, their bitmap and logical blocks. A refused
- * change leaves the array as it was.
+ * Changes the disks of arrays, their number and size, their bitmap, logical blocks and checksums. A
+ * refused change leaves the array as it was.
  *
  * <p>Threading: any thread.
  */
@@ -22,6 +22,7 @@ final class DiskCommands {
   private final SlotNames slots;
   private final NodeArrays arrays;
   private final ChangesAtStop atStop;
+  private final ChecksumChanges checksums;
   private final AnnouncedDisks announcements;
   private final Env env;
 
@@ -34,6 +35,7 @@ final class DiskCommands {
     this.slots = slots;
     this.arrays = arrays;
     this.atStop = new ChangesAtStop(slots, arrays, luns);
+    this.checksums = new ChecksumChanges(slots);
     this.announcements = announcements;
     this.env = env;
   }
@@ -96,7 +98,7 @@ final class DiskCommands {
     return change(
         array,
         () -> {
-          String _ = new DryRuns(arrays).grow(array, request); // else half of it could be refused
+          String _ = wouldGrow(array, request); // else half of it could be refused
           if (request.members().isPresent()) {
             array.members().growMembers(request.members().getAsInt());
           }
@@ -106,6 +108,11 @@ final class DiskCommands {
                 .growSize(sectors(array, request), request.force(), request.assumeClean());
           }
         });
+  }
+
+  private String wouldGrow(NodeArray array, NodeRequest.Grow request) throws IOException {
+    return new DryRuns(arrays).grow(array, request)
+        + (checksums.checkResize(array, request) ? ", and its checksums would be made anew" : "");
   }
 
   /** The size that was asked for. */
@@ -133,6 +140,12 @@ final class DiskCommands {
     return atStop.change(changeable(request.array()), request);
   }
 
+  NodeArray changeChecksums(NodeRequest.ChangeChecksums request)
+      throws IOException, InterruptedException {
+    NodeArray array = changeable(request.array());
+    return change(array, () -> checksums.change(array, request));
+  }
+
   /** Specifies where a disk is that another node adds. */
   NodeArray confirm(NodeRequest.Confirm request) throws IOException {
     NodeArray array = changeable(request.array());
@@ -156,9 +169,10 @@ final class DiskCommands {
       case NodeRequest.ReAdd r -> run.reAdd(changeable(r.array()), r);
       case NodeRequest.Remove r -> run.remove(changeable(r.array()), r);
       case NodeRequest.Replace r -> run.replace(changeable(r.array()), r);
-      case NodeRequest.Grow r -> run.grow(changeable(r.array()), r);
+      case NodeRequest.Grow r -> wouldGrow(changeable(r.array()), r);
       case NodeRequest.ChangeBitmap r -> atStop.wouldChange(changeable(r.array()), r);
       case NodeRequest.ChangeLogicalBlocks r -> atStop.wouldChange(changeable(r.array()), r);
+      case NodeRequest.ChangeChecksums r -> checksums.wouldChange(changeable(r.array()), r);
       default -> throw new IllegalArgumentException("no dry run of " + change);
     };
   }

@@ -200,7 +200,7 @@ final class Insight implements AutoCloseable {
         array.mirror().waits(),
         array.status().members().stream().flatMap(m -> disk(m.disk()).stream()).toList(),
         array.sync().progress().map(SyncProgress::action),
-        array.sync().isPaused() && !array.sync().isIdle(),
+        array.sync().isPaused() && !array.sync().isSettled(),
         announcements.searched(array.name()),
         array.shared().map(shared -> source(shared, cluster)));
   }

@@ -73,6 +73,16 @@ public final class Metric {
           "1 if copying or checking is paused, else 0. Absent while there is nothing to do.",
           "array",
           "action");
+  static final Metric ARRAY_CHECKSUMS_COVERED =
+      gauge(
+          "array_checksums_covered_bytes",
+          "How much of the array has checksums. Absent if they are off.",
+          "array");
+  static final Metric ARRAY_UNRESOLVED_BLOCKS =
+      counter(
+          "array_unresolved_blocks",
+          "How often a block of 4096 bytes matched its checksum on no disk. Absent without checksums.",
+          "array");
   static final OfRequests ARRAY_REQUESTS =
       new OfRequests("array", "by clients (NBD, iSCSI)", "array");
 
@@ -80,6 +90,13 @@ public final class Metric {
       counter(
           "disk_read_errors",
           "Sectors that could not be read since the array took the disk into use.",
+          "array",
+          "disk");
+  static final Metric DISK_WRONG_BLOCKS =
+      counter(
+          "disk_wrong_blocks",
+          "Blocks of 4096 bytes that did not match their checksums while another disk did. Absent"
+              + " without checksums.",
           "array",
           "disk");
   static final OfRequests DISK_REQUESTS =

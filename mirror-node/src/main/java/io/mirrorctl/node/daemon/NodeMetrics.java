@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.TargetTraffic;
@@ -113,7 +114,18 @@ final class NodeMetrics {
     to.add(Metric.ARRAY_BITMAP_WRITES, array.mirror().bitmapWrites(), name);
     addMembers(name, status, to);
     addSync(array, status, to);
+    array.mirror().checksums().status().ifPresent(on -> addChecksums(name, on, status, to));
     addRequests(Metric.ARRAY_REQUESTS, array.clients(), to, name);
+  }
+
+  private static void addChecksums(
+      String array, Checksums.Status checksums, ArrayStatus status, Families to) {
+    to.add(Metric.ARRAY_CHECKSUMS_COVERED, checksums.coveredBytes(), array);
+    to.add(Metric.ARRAY_UNRESOLVED_BLOCKS, checksums.unresolvedBlocks(), array);
+    for (ArrayStatus.MemberStatus member : status.members()) {
+      long wrong = checksums.wrongBlocks().getOrDefault(member.disk(), 0L);
+      to.add(Metric.DISK_WRONG_BLOCKS, wrong, array, member.disk());
+    }
   }
 
   private void addMembers(String array, ArrayStatus status, Families to) {

@@ -7,6 +7,7 @@ import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -43,6 +44,7 @@ import java.util.OptionalLong;
   @JsonSubTypes.Type(value = NodeRequest.Grow.class, name = "grow"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeBitmap.class, name = "change-bitmap"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeLogicalBlocks.class, name = "change-blocks"),
+  @JsonSubTypes.Type(value = NodeRequest.ChangeChecksums.class, name = "change-checksums"),
   @JsonSubTypes.Type(value = NodeRequest.Scrub.class, name = "scrub"),
   @JsonSubTypes.Type(value = NodeRequest.Sync.class, name = "sync"),
   @JsonSubTypes.Type(value = NodeRequest.Wait.class, name = "wait"),
@@ -233,16 +235,43 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
+   * Turns checksums on or off, or changes which reads are verified; released nodes do not know it.
+   *
+   * @param on empty if the array is to keep the checksums that it has
+   * @param verifyReads as before, or cached, if not given
+   */
+  record ChangeChecksums(String array, Optional<Boolean> on, Optional<Checksums.Verify> verifyReads)
+      implements NodeRequest<ArrayDetail> {
+    public ChangeChecksums {
+      ArrayNames.check(array);
+      checkArgument(on.isPresent() || verifyReads.isPresent(), "nothing to change");
+      checkArgument(
+          on.orElse(true) || verifyReads.isEmpty(), "no read is verified without checksums");
+    }
+  }
+
+  /**
    * Compares all members, and makes them equal if asked; ends when its client goes away. Progress
    * is {@link SyncState}.
    *
    * @param from the member to take the data from; only with {@code repair}
+   * @param mend a check rewrites what checksums prove wrong; released nodes do not know this key
    */
-  record Scrub(String array, boolean repair, Optional<String> from)
+  record Scrub(
+      String array,
+      boolean repair,
+      Optional<String> from,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean mend)
       implements NodeRequest<ScrubResult> {
     public Scrub {
       ArrayNames.check(array);
       checkArgument(repair || from.isEmpty(), "only a repair takes data from a member");
+      checkArgument(!(repair && mend), "a repair mends anyway");
+    }
+
+    /** A repair, or a check that only looks. */
+    public Scrub(String array, boolean repair, Optional<String> from) {
+      this(array, repair, from, false);
     }
   }
 
@@ -275,10 +304,12 @@ public sealed interface NodeRequest<A> {
 
     /** What to wait for. */
     public enum Until {
-      /** Nothing is being copied or checked, and nothing is left to copy. */
+      /** Nothing is being copied or checked, and nothing is left to copy; checksums may be made. */
       IDLE,
       /** Idle, and every role has a member that holds all data. */
-      IN_SYNC
+      IN_SYNC,
+      /** Idle, and all data have checksums; released nodes do not know it. */
+      CHECKSUMS
     }
   }
 
@@ -388,7 +419,7 @@ public sealed interface NodeRequest<A> {
    * Looks whether a change would be refused, and changes nothing; the answer says what it would do.
    *
    * @param change an {@link Add}, {@link ReAdd}, {@link Remove}, {@link Replace}, {@link Grow},
-   *     {@link ChangeBitmap}, {@link ChangeLogicalBlocks} or {@link Eject}
+   *     {@link ChangeBitmap}, {@link ChangeLogicalBlocks}, {@link ChangeChecksums} or {@link Eject}
    */
   record DryRun(NodeRequest<?> change) implements NodeRequest<Outcome> {
     public DryRun {
@@ -401,6 +432,7 @@ public sealed interface NodeRequest<A> {
               || change instanceof Grow
               || change instanceof ChangeBitmap
               || change instanceof ChangeLogicalBlocks
+              || change instanceof ChangeChecksums
               || change instanceof Eject,
           "only changes of disks, of the size and of the cluster have a dry run");
     }

@@ -131,6 +131,7 @@ final class NodeService {
       case NodeRequest.Grow r -> changed(disks.grow(r));
       case NodeRequest.ChangeBitmap r -> detail(disks.changeBitmap(r));
       case NodeRequest.ChangeLogicalBlocks r -> detail(disks.changeLogicalBlocks(r));
+      case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
       case NodeRequest.Scrub r -> waits.scrub(r, listener);
       case NodeRequest.Sync r -> sync(r);
       case NodeRequest.Wait r -> detail(waits.await(r, listener));

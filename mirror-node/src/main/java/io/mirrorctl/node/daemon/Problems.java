@@ -103,7 +103,7 @@ final class Problems {
     } else if (array.state().equals("resyncing")) {
       add(Level.INFO, "The disks of %s are being made equal again".formatted(array.name()));
     }
-    if (array.sync().filter(SyncState::paused).isPresent()) {
+    if (array.sync().filter(sync -> sync.paused() && !sync.makesChecksums()).isPresent()) {
       found.add(
           Concern.of(Level.WARNING, "Copying in %s is paused".formatted(array.name()))
               .advising("mirrorctl sync %s --resume".formatted(array.name())));

@@ -25,11 +25,19 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
   /** A status without what other nodes do is better than none. */
   private static final Duration PATIENCE = Duration.ofSeconds(1);
 
-  /** What is copied or checked here, or else by another node, if ZooKeeper says so soon. */
+  /**
+   * What is copied or checked here, or else by another node, if ZooKeeper says so soon. The making
+   * of checksums comes last.
+   */
   Optional<SyncState> sync(NodeArray array) {
     Optional<SyncState> own = SyncState.of(array.status(), array.sync());
     try {
-      return own.isPresent() ? own : syncElsewhere(array);
+      if (own.isPresent() && !own.get().makesChecksums()) {
+        return own;
+      }
+      return syncElsewhere(array)
+          .filter(other -> own.isEmpty() || !other.makesChecksums())
+          .or(() -> own);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "{0}", e.getMessage());
       return own;
@@ -43,16 +51,16 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
         : Answers.await(shared.get().copier(), PATIENCE, "asking which node copies")
             .filter(copier -> copier.slot() != shared.get().slot())
             .map(copier ->
-                SyncState.elsewhere(array.status(), copier.checks(), nameOf(array, copier.slot())));
+                SyncState.elsewhere(array.status(), copier.work(), nameOf(array, copier.slot())));
   }
 
   /**
    * Whether no other node copies or checks, and no dead one has left anything to copy; false if
-   * ZooKeeper does not say.
+   * ZooKeeper does not say. The making of checksums does not count.
    */
   boolean areOthersIdle(NodeArray array) {
     try {
-      return syncElsewhere(array).isEmpty()
+      return syncElsewhere(array).filter(sync -> !sync.makesChecksums()).isEmpty()
           && array.shared().stream()
               .flatMap(shared -> shared.lockspace().view().slots().stream())
               .noneMatch(SlotState.NeedsTakeover.class::isInstance);

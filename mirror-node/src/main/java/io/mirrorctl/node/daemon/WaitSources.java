@@ -31,7 +31,7 @@ record WaitSources(
    * @param clients requests of clients
    * @param inside what is in the way of requests
    * @param disks those with requests under way
-   * @param working what is being copied or checked: resync, recovery, check or repair
+   * @param working what is being copied or checked: resync, recovery, check, repair or checksums
    * @param paused whether copying is, with something left to copy
    * @param searched disks that other nodes are adding
    * @param shared if it is

@@ -2,7 +2,9 @@ package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.core.resync.SyncThread;
@@ -28,20 +30,24 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
     SyncThread sync = array.sync();
-    Scrubbing.Correction correction =
-        !request.repair()
-            ? new Scrubbing.Correction.Off()
-            : request.from().isPresent()
-                ? new Scrubbing.Correction.FromDisk(request.from().get())
-                : new Scrubbing.Correction.FromReader();
+    Scrubbing.Correction correction = correction(request);
     CompletableFuture<ScrubReport> result = sync.scrub(correction);
     try {
-      return ScrubResult.of(awaitReport(array, result, listener));
+      return ScrubResult.of(awaitReport(array, result, listener), correction);
     } finally {
       if (!result.isDone()) {
         sync.cancelScrub();
       }
     }
+  }
+
+  private static Scrubbing.Correction correction(NodeRequest.Scrub request) {
+    if (!request.repair()) {
+      return request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
+    }
+    return request.from().isPresent()
+        ? new Scrubbing.Correction.FromDisk(request.from().get())
+        : new Scrubbing.Correction.FromReader();
   }
 
   private ScrubReport awaitReport(
@@ -83,7 +89,11 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
               "%s is not %s after %d ms"
                   .formatted(
                       array.name(),
-                      request.until() == NodeRequest.Wait.Until.IDLE ? "idle" : "in sync",
+                      switch (request.until()) {
+                        case IDLE -> "idle";
+                        case IN_SYNC -> "in sync";
+                        case CHECKSUMS -> "covered by checksums";
+                      },
                       request.timeoutMillis().orElse(0)));
         }
         tick(array, listener);
@@ -110,15 +120,37 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     if (arrays.find(array.name()) != array) {
       throw ArrayException.failed(array.name() + " was stopped meanwhile");
     }
-    boolean idle = array.sync().isIdle() && slots.areOthersIdle(array);
+    boolean idle = array.sync().isSettled() && slots.areOthersIdle(array);
     ArrayStatus status = array.status();
     if (until == NodeRequest.Wait.Until.IDLE || !idle) {
       return idle;
+    }
+    if (until == NodeRequest.Wait.Until.CHECKSUMS && isCovered(array, status)) {
+      return true;
     }
     if (status.degraded()) {
       throw ArrayException.failed(
           array.name() + " is degraded and nothing is filling the gap; add a disk");
     }
-    return true;
+    return until == NodeRequest.Wait.Until.IN_SYNC;
+  }
+
+  private static boolean isCovered(NodeArray array, ArrayStatus status) throws ArrayException {
+    Checksums.Status checksums =
+        array
+            .mirror()
+            .checksums()
+            .status()
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "%1$s has no checksums; mirrorctl grow %1$s --checksums on adds them"
+                        .formatted(array.name())));
+    boolean covered = checksums.coveredBytes() >= status.sizeSectors() * SectorRange.SECTOR_BYTES;
+    if (!covered && status.readOnly()) {
+      throw ArrayException.failed(
+          array.name()
+              + " was assembled read-only, so no checksums are made; stop it and assemble it without --readonly");
+    }
+    return covered;
   }
 }
