@@ -118,6 +118,11 @@ final class ClientHandshake {
     return Optional.of(handshake.choose(Nbd.OPT_GO, structured, OptionalInt.empty()));
   }
 
+  /** Returns when an NBD server has sent its first words. */
+  static void awaitGreeting(ClientSocket socket, NbdUri uri, Deadline deadline) throws IOException {
+    new ClientHandshake(socket, uri, deadline).greet();
+  }
+
   /** Asks what the export is like at the moment, and goes. */
   static ServerExport describe(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
       throws IOException {

@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import java.io.IOException;
+import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.Optional;
 
@@ -13,7 +14,10 @@ final class LinkSessions implements RemoteSessions {
   private static final Duration CUT_LIMIT = Duration.ofSeconds(2);
 
   /** For a server that has just answered another node. */
-  private static final Duration GREETING_LIMIT = Duration.ofSeconds(1);
+  private static final Duration CONNECT_LIMIT = Duration.ofSeconds(1);
+
+  /** Its host has accepted the connection: only a proxy or a busy server makes this take long. */
+  private static final Duration GREETING_LIMIT = Duration.ofSeconds(3);
 
   private final ServerLink link;
   private final ClientSession.Setup setup;
@@ -35,7 +39,7 @@ final class LinkSessions implements RemoteSessions {
     if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
       throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
     }
-    Deadline deadline = Deadline.in(CUT_LIMIT, setup.env().ticker());
+    Deadline deadline = in(CUT_LIMIT);
     ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
     try {
       ClientHandshake.cut(socket, setup.uri(), setup.config().tls(), self, session, deadline);
@@ -46,16 +50,28 @@ final class LinkSessions implements RemoteSessions {
 
   @Override
   public boolean abandon(LostSession cut) {
-    return !serverAnswers() && link.abandon(cut);
+    return !mayBeBack() && link.abandon(cut);
   }
 
-  /** After a restart of the server, the link may just be pausing before its next attempt. */
-  private boolean serverAnswers() {
+  /**
+   * After a restart of the server, the link may just be pausing before its next attempt. An unknown
+   * name proves nothing: Java remembers for 10 s that a container had none while it was restarted.
+   */
+  private boolean mayBeBack() {
     try {
-      var _ = ClientSession.describe(setup, Deadline.in(GREETING_LIMIT, setup.env().ticker()));
+      ClientSocket socket = ClientSocket.connect(setup.uri().address(), in(CONNECT_LIMIT));
+      try {
+        ClientHandshake.awaitGreeting(socket, setup.uri(), in(GREETING_LIMIT));
+      } finally {
+        socket.abort();
+      }
       return true;
     } catch (IOException e) {
-      return false;
+      return e.getCause() instanceof UnknownHostException;
     }
+  }
+
+  private Deadline in(Duration limit) {
+    return Deadline.in(limit, setup.env().ticker());
   }
 }

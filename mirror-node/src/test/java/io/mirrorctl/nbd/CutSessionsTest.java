@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.io.Closer;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
@@ -12,8 +13,12 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
+import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
@@ -198,6 +203,57 @@ class CutSessionsTest {
 
       device.admitBy(_ -> {});
       write(device, 1).get();
+    }
+  }
+
+  /** A server that has just started may be slow, above all with TLS. */
+  @Test
+  void nothingIsAbandonedOnceTheServerHasGreeted() throws Exception {
+    server = new FencedServer(directory, disk).start();
+    try (NbdDevice device = connect(server.uri(), 1);
+        var slow = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      server.close();
+      LostSession lost = awaitLost(device);
+      slow.bind(UnixDomainSocketAddress.of(((Endpoint.Unix) server.uri().address()).path()));
+      Env.system().io().execute(() -> onlyGreet(slow));
+
+      assertThat(sessions(device).abandon(lost)).isFalse();
+    }
+  }
+
+  private static void onlyGreet(ServerSocketChannel listener) {
+    ByteBuffer greeting =
+        ByteBuffer.allocate(18)
+            .putLong(Nbd.INIT_MAGIC)
+            .putLong(Nbd.OPTION_MAGIC)
+            .putShort((short) Nbd.FLAG_FIXED_NEWSTYLE);
+    try (var clients = Closer.create()) {
+      while (listener.isOpen()) {
+        clients.register(listener.accept()).write(greeting.rewind());
+      }
+    } catch (IOException _) {
+      // the test is over
+    }
+  }
+
+  /** Java remembers for 10 s that a container had no name while it was restarted. */
+  @Test
+  void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
+    server = new FencedServer(directory, disk).start();
+    NbdClientConfig config = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
+    var link = ServerLink.open(ClientSession.Setup.of(server.uri(), config, Env.system()));
+    try {
+      server.close();
+      LostSession lost = await().until(link::lostSession, Optional::isPresent).orElseThrow();
+      var unknown = new Endpoint.Tcp("[unknown without a look-up", 1);
+      var uri = new NbdUri(false, unknown, "disk", Optional.empty());
+      var setup = ClientSession.Setup.of(uri, config, Env.system());
+
+      assertThat(new LinkSessions(link, setup, node(1, 6)).abandon(lost)).isFalse();
+
+      assertThat(link.sessions().orElseThrow().abandon(lost)).isTrue();
+    } finally {
+      link.close(0);
     }
   }
 

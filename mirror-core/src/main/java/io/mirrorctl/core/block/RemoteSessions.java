@@ -28,12 +28,12 @@ public interface RemoteSessions {
   void cut(LostSession session) throws IOException;
 
   /**
-   * Fails all requests of the device, for good, unless its server answers again. Blocks for about a
-   * second to find that out.
+   * Fails all requests of the device, for good, unless its server answers again. Blocks for some
+   * seconds at most to find that out.
    *
    * @param cut from {@link #lost}; the server must have confirmed that it is cut
-   * @return false, with nothing changed, if the server answers or the device has had a later
-   *     session
+   * @return false, with nothing changed, if the server answers, its name is unknown, or the device
+   *     has had a later session
    */
   boolean abandon(LostSession cut);
 }

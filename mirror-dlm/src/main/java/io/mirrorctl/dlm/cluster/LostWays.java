@@ -30,9 +30,9 @@ import org.slf4j.LoggerFactory;
  * clients, until another node has had the server cut their session. So none of them lands after it
  * has failed.
  *
- * <p>Requests wait until the member counts as silent if no other node reaches the server, if the
- * server or a node of the array is of an earlier release, or if the node with the token waits for
- * these requests.
+ * <p>Requests wait until the member counts as silent if no other node reaches the server, if its
+ * name is unknown here, if the server or a node of the array is of an earlier release, or if the
+ * node with the token waits for these requests.
  *
  * <p>Threading: any thread.
  */
