@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
@@ -15,6 +17,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -68,8 +71,8 @@ final class LostWays {
   /** Does what another node asks for. Blocks for some seconds at most. */
   static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
     Optional<RemoteSessions> sessions = array.sessions(cut.number());
-    if (sessions.isEmpty()) {
-      return new Answer.Accepted();
+    if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
+      return new Answer.Accepted(); // the asking node may be the only one that reaches all data
     }
     try {
       sessions.get().cut(cut.session());
@@ -78,6 +81,12 @@ final class LostWays {
       return new Answer.Accepted();
     }
     return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
+  }
+
+  private static Set<Integer> lostHere(ArrayControl array) {
+    return array.receiving().stream()
+        .filter(number -> array.sessions(number).flatMap(RemoteSessions::lost).isPresent())
+        .collect(toImmutableSet());
   }
 
   /** Asks the other nodes, unless that has just been done. Returns at once. */
