@@ -38,7 +38,7 @@ final class AlignedRequests {
       read(offset, into, false);
       return;
     }
-    try (var _ = ranges.acquire(blocks(offset, into.remaining()))) {
+    try (var _ = ranges.acquire(data.checksums().toHold(offset, into.remaining()))) {
       read(offset, into, true);
     }
   }

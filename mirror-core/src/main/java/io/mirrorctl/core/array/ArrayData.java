@@ -167,7 +167,7 @@ final class ArrayData {
    * Reads from the members that {@link ReaderChoice} names, or with the help of others, and
    * verifies what it has read.
    *
-   * @param rangeHeld the caller has all {@linkplain AlignedRequests#blocks blocks} that it touches
+   * @param rangeHeld the caller has the {@linkplain ChecksumRequests#toHold range} already
    */
   void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();

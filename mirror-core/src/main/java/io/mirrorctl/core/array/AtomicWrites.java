@@ -78,7 +78,7 @@ final class AtomicWrites {
               .formatted(array.name(), length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
-    try (var _ = ranges.acquire(AlignedRequests.blocks(start, span), place.range())) {
+    try (var _ = ranges.acquire(data.checksums().toHold(start, span), place.range())) {
       data.checkNotStopping();
       if (!redo.area().equals(Optional.of(area))) { // it was given back, and may be elsewhere now
         throw missing();

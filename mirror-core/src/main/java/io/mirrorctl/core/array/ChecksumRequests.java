@@ -64,6 +64,16 @@ final class ChecksumRequests {
     return parts.cluster().isShared() ? Optional.empty() : checksums.kept();
   }
 
+  /**
+   * The range for a request that reads here while it holds one: whole blocks wherever reads can be
+   * verified, as checksums may come before the request has the range.
+   */
+  SectorRange toHold(long offset, int length) {
+    return parts.cluster().isShared()
+        ? SectorRange.coveringBytes(offset, length)
+        : AlignedRequests.blocks(offset, length);
+  }
+
   /** Whether {@link #verify} would have to wait for a read of this place, whatever it returns. */
   boolean waitsFor(long offset, int length) {
     KeptChecksums kept = verifying().orElse(null);

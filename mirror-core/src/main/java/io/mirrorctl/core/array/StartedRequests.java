@@ -189,7 +189,7 @@ final class StartedRequests {
       return read(batch, offset, into, transfer, Optional.empty());
     }
     Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(AlignedRequests.blocks(offset, into.remaining()));
+        ranges.tryAcquire(data.checksums().toHold(offset, into.remaining()));
     if (held.isEmpty()) {
       return false;
     }
