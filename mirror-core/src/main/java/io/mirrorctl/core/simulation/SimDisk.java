@@ -23,8 +23,10 @@ import java.util.EnumSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.NavigableMap;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.random.RandomGenerator;
 
 /**
@@ -67,6 +69,10 @@ public final class SimDisk implements BlockDevice {
             DeviceFeature.FAST_ZEROES,
             DeviceFeature.SHARED_FLUSH);
     private Hook hook = _ -> {};
+
+    /** What reads return in place of a sector's content, by its offset. */
+    private final NavigableMap<Long, byte[]> misread = new TreeMap<>();
+
     private long failedFlushes;
 
     private Shared(int sector) {
@@ -211,6 +217,30 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
+  /**
+   * Reads of these whole sectors return these data until they are written again. Unlike after
+   * {@link #corrupt}, {@link #peek} still shows what the disk should hold.
+   */
+  public void misread(long offset, byte[] data) {
+    int unit = sizes.minimum();
+    checkArgument((offset | data.length) % unit == 0, "not whole sectors");
+    synchronized (shared) {
+      for (int done = 0; done < data.length; done += unit) {
+        byte[] wrong = Arrays.copyOfRange(data, done, done + unit);
+        if (!Arrays.equals(wrong, peek(offset + done, unit))) {
+          shared.misread.put(offset + done, wrong);
+        }
+      }
+    }
+  }
+
+  /** Whether a sector is left of {@link #misread}. */
+  public boolean misreads() {
+    synchronized (shared) {
+      return !shared.misread.isEmpty();
+    }
+  }
+
   /** What the storage below a disk held at one moment. */
   public static final class Snapshot {
     private final Map<Long, byte[]> content;
@@ -305,8 +335,17 @@ public final class SimDisk implements BlockDevice {
     var operation =
         new SimOperation(SimOperation.Kind.READ, offset, into.remaining(), WriteOption.NONE);
     byte[] content = new byte[into.remaining()];
-    run(operation, null, () -> shared.storage.read(offset, content));
+    run(operation, null, () -> readNow(offset, content));
     into.put(content);
+  }
+
+  private void readNow(long offset, byte[] into) {
+    shared.storage.read(offset, into);
+    shared
+        .misread
+        .subMap(offset, offset + into.length)
+        .forEach(
+            (at, wrong) -> System.arraycopy(wrong, 0, into, (int) (at - offset), wrong.length));
   }
 
   @Override
@@ -493,6 +532,7 @@ public final class SimDisk implements BlockDevice {
     if (operation.kind() != SimOperation.Kind.WRITE && operation.kind() != SimOperation.Kind.ZERO) {
       return;
     }
+    shared.misread.subMap(operation.offset(), operation.offset() + operation.length()).clear();
     SectorRange written = SectorRange.coveringBytes(operation.offset(), operation.length());
     List<SimFault> faults = shared.faults;
     for (SimFault fault : List.copyOf(faults)) {

@@ -87,7 +87,7 @@ final class BitmapCheck {
       long data = own.get().dataOffset();
       if (range.end() <= data) {
         checkMarked(inSync);
-      } else {
+      } else if (range.start() < data + World.ARRAY_SECTORS) {
         int start = (int) Math.max(0, range.start() - data);
         int end = (int) Math.min(World.ARRAY_SECTORS, range.end() - data);
         compare(inSync, start, end);
@@ -319,7 +319,7 @@ final class BitmapCheck {
   }
 
   /** Those that the freshest superblock has in sync, and that know it. */
-  private List<SharedDisk> inSync() {
+  List<SharedDisk> inSync() {
     long newest =
         disks.stream()
             .flatMap(disk -> superblock(disk).stream())

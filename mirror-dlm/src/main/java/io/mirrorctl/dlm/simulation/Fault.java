@@ -54,6 +54,10 @@ enum Fault {
   FAIL_MEMBER,
   /** An operator has the members compared. */
   CHECK,
+  /** The same, and what checksums prove wrong is mended; the array has checksums. */
+  MEND,
+  /** A page of checksums is wrong on a disk. */
+  WRONG_PAGE,
   /** An operator takes back what is faulty, now. */
   RE_ADD,
   /** An operator adds a disk. */

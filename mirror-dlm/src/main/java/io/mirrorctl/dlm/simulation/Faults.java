@@ -96,6 +96,8 @@ final class Faults {
               array -> {
                 var _ = array.sync().scrub(new Scrubbing.Correction.Off());
               });
+      case MEND -> mend();
+      case WRONG_PAGE -> world.checksums().orElseThrow().spoilPage(any(world.disks()));
       case RE_ADD -> operate(host, "re-add", this::reAddAll);
       case ADD -> add(host);
       case REMOVE -> operate(host, "remove", this::removeFaulty);
@@ -108,16 +110,7 @@ final class Faults {
                       .array()
                       .members()
                       .growSize(World.ARRAY_SECTORS, false, random.nextBoolean()));
-      case REPLACE ->
-          takeIn(
-              host,
-              "replace",
-              (array, disk) ->
-                  array.replace(
-                      any(array.array().status().members()).disk(),
-                      disk,
-                      true,
-                      SearchTime.limited(host.env())));
+      case REPLACE -> replace(host);
     }
   }
 
@@ -462,6 +455,37 @@ final class Faults {
 
   private void add(Host host) {
     takeIn(host, "add", (array, disk) -> array.add(disk, true, SearchTime.limited(host.env())));
+  }
+
+  private void replace(Host host) {
+    takeIn(
+        host,
+        "replace",
+        (array, disk) ->
+            array.replace(
+                any(array.array().status().members()).disk(),
+                disk,
+                true,
+                SearchTime.limited(host.env())));
+  }
+
+  /** An operator at any node has the array checked and mended. */
+  void mend() {
+    operate(any(world.hosts()), "check --mend", world.checksums().orElseThrow()::mend);
+  }
+
+  /** What may happen while a disk has wrong data, without harm for the right ones. */
+  void besideWrongData() {
+    Host host = any(world.hosts());
+    if (random.nextBoolean()) {
+      mend();
+      simulation.run(Duration.ofMillis(random.nextInt(300)));
+      host.crash();
+      host.restart();
+    } else {
+      operate(host, "remove", this::removeFaulty, () -> replace(host));
+      simulation.run(Duration.ofSeconds(1));
+    }
   }
 
   /** With a disk that the array has not, if there is one. */

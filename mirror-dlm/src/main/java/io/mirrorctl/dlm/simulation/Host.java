@@ -346,6 +346,7 @@ final class Host {
                 world.profile().coherence(),
                 this::find);
         world.trace().say("%s has the array in use, slot %d", Host.this, taken.slot());
+        world.checksums().ifPresent(check -> check.watch(Host.this, taken));
         array = Optional.of(taken);
         runs = false;
         since = world.simulation().nanos();
@@ -523,6 +524,7 @@ final class Host {
     @Override
     public boolean isData(String what, SharedDisk disk, long offset, long length) {
       return offset >= World.DATA
+          && offset < World.DATA + 512L * World.ARRAY_SECTORS
           && length > 0
           && !isLook(what, disk, offset, length)
           && world.bitmaps().isInUse(disk);

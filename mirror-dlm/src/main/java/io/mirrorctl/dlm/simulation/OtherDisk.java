@@ -15,7 +15,7 @@ import java.util.Optional;
  * An outage of a disk's server, after which another disk answers at its address, and then the right
  * one again. What nodes have sent waits until they have admitted a disk.
  *
- * <p>Invariant I13: no node takes the other one for the member, nor the member for another disk.
+ * <p>No node takes the other one for the member, nor the member for another disk.
  */
 final class OtherDisk {
   private static final Duration OUTAGE = Duration.ofMillis(300);
@@ -139,7 +139,7 @@ final class OtherDisk {
             .anyMatch(state -> state.receives());
     if (isUsed || !isOlderState) {
       simulation.fail(
-          new AssertionError("I13: %s takes another disk for %s".formatted(life, member.name())));
+          new AssertionError("%s takes another disk for %s".formatted(life, member.name())));
     }
   }
 
@@ -158,7 +158,7 @@ final class OtherDisk {
             if (!path.admits(member)) {
               simulation.fail(
                   new AssertionError(
-                      "I13: %s takes %s for another disk".formatted(life, member.name())));
+                      "%s takes %s for another disk".formatted(life, member.name())));
             }
             return null;
           });

@@ -302,6 +302,27 @@ public record Profile(
               .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
               .with(new Load(Where.TOGETHER, 3, 60_000, 40_000, 2))
               .goingOn(5000),
+          // an array with checksums: nodes die or leave, disks are replaced, the power fails
+          MEMBERS
+              .named("checksums")
+              .with(
+                  ImmutableList.of(
+                      MEND,
+                      MEND,
+                      MEND,
+                      WRONG_PAGE,
+                      KILL,
+                      KILL,
+                      STOP_ARRAY,
+                      LEAVE,
+                      POWER_CUT,
+                      FAIL_MEMBER,
+                      ADD,
+                      REPLACE))
+              .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
+              .with(new Load(Where.APART, 10, 700, 40_000, 2))
+              .copyingAtLeast(1 << 20)
+              .goingOn(2000),
           // no member fails: what was read after a power cut may be on that one alone
           MEMBERS
               .named("coherent-power")

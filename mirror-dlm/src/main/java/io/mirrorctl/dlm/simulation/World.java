@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BitmapKind;
@@ -87,6 +88,8 @@ final class World {
 
   /** What all clients write atomically, if they do. */
   private Optional<AtomicBlock> atomic = Optional.empty();
+
+  private Optional<ChecksumCheck> checksums = Optional.empty();
 
   private final Moments moments;
   private final Faults faults;
@@ -219,6 +222,11 @@ final class World {
     return atomic;
   }
 
+  /** Empty unless the array has checksums. */
+  Optional<ChecksumCheck> checksums() {
+    return checksums;
+  }
+
   BitmapCheck bitmaps() {
     return bitmaps;
   }
@@ -240,6 +248,7 @@ final class World {
     doubtful.forEach(this::lostAllTheSame);
     var everything = new SectorRange(0, DISK_BYTES / 512);
     disks.forEach(disk -> bitmaps.changed(disk, everything));
+    checksums.ifPresent(ChecksumCheck::lostPower);
   }
 
   /**
@@ -264,28 +273,39 @@ final class World {
     int members = 2 + simulation.random().nextInt(2);
     int all = profile.faults().contains(Fault.ADD) ? members + 1 : members;
     Duration timeout = Duration.ofMillis(profile.pace().diskTimeoutMillis());
+    if (profile.faults().contains(Fault.MEND)) {
+      checksums = Optional.of(new ChecksumCheck(this));
+    }
+    long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumCheck.ROOM : 0);
     for (int i = 0; i < all; i++) {
-      disks.add(new SharedDisk("disk" + i, DISK_BYTES, timeout, simulation, oracle::memberLost));
+      disks.add(new SharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
     }
     latencies(profile.pace().diskMicros(), profile.pace().serverMicros());
-    disks.forEach(disk -> disk.onChange(range -> bitmaps.changed(disk, range)));
+    disks.forEach(disk -> disk.onChange(range -> changed(disk, range)));
     List<SimDisk> storage = disks.stream().limit(members).map(SharedDisk::storage).toList();
-    ArrayCreation.plan(
-            new ArrayCreation.Request(
-                "any:vol",
-                storage,
-                List.of(),
-                List.of(),
-                BitmapKind.CLUSTERED,
-                SLOTS,
-                "c",
-                CHUNK,
-                profile.faults().contains(Fault.GROW) ? SMALL_SECTORS : 0,
-                !profile.isNew(),
-                false,
-                false),
-            simulation.node("operator").threadedEnv())
-        .write();
+    int size = checksums.isPresent() ? ARRAY_SECTORS : 0;
+    var request =
+        new ArrayCreation.Request(
+            "any:vol",
+            storage,
+            List.of(),
+            List.of(),
+            BitmapKind.CLUSTERED,
+            SLOTS,
+            "c",
+            CHUNK,
+            profile.faults().contains(Fault.GROW) ? SMALL_SECTORS : size,
+            !profile.isNew(),
+            false,
+            false);
+    ArrayCreation creation =
+        ArrayCreation.plan(
+            checksums.isPresent() ? request.withChecksums(Checksums.Verify.CACHED) : request,
+            simulation.node("operator").threadedEnv());
+    creation.write();
+    if (checksums.isPresent()) {
+      storage.forEach(member -> ChecksumCheck.prepare(member, creation.setUuid()));
+    }
     disks.forEach(World::clearBitsOften);
     int nodes = 2 + simulation.random().nextInt(3);
     for (int i = 1; i <= nodes; i++) {
@@ -301,6 +321,11 @@ final class World {
     for (int i = 0; i < CLIENTS; i++) {
       clients.add(new Client(i, this));
     }
+  }
+
+  private void changed(SharedDisk disk, SectorRange range) {
+    bitmaps.changed(disk, range);
+    checksums.ifPresent(check -> check.changed(disk, range));
   }
 
   private void latencies(int diskMicros, int serverMicros) {
@@ -354,17 +379,22 @@ final class World {
     hosts.forEach(Host::restart);
     latencies(CALM_MICROS, CALM_MICROS);
     await("all members are equal again beside writes", this::areWhole);
+    checksums.ifPresent(ChecksumCheck::beforeClientsEnd);
     ending = true;
     await("the clients have their answers", () -> clients.stream().allMatch(Client::isIdle));
     await("all members are equal again", this::areWhole);
     checkMembers();
     if (disks.stream().noneMatch(SharedDisk::hasEverFailed)) {
       await("all bits are clear", bitmaps::areClear);
+      if (checksums.isPresent()) {
+        checksums.get().end(faults);
+        checkMembers();
+      }
     }
     trace.say("all held");
   }
 
-  private void await(String what, BooleanSupplier condition) {
+  void await(String what, BooleanSupplier condition) {
     long limit = simulation.nanos() + PATIENCE.toNanos();
     while (!condition.getAsBoolean()) {
       Invariant.check(simulation.nanos() < limit, "I9: no end of waiting until %s", what);
@@ -376,7 +406,7 @@ final class World {
   /**
    * Asked on the nodes' own threads: a lock that one of them holds would stop this one for good.
    */
-  private boolean areWhole() {
+  boolean areWhole() {
     List<CompletableFuture<Boolean>> answers =
         hosts.stream()
             .flatMap(host ->

@@ -28,8 +28,8 @@ final class PlantedBugs {
                   "A2",
                   "what is written while a member is away leaves no bit",
                   "core/array/ArrayData",
-                  "CountedWrite.start(range, bitmap.get(), account);",
-                  "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), bitmap.get(), account);")
+                  "CountedWrite.start(range, note, bitmap.get(), account);",
+                  "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap.get(), account);")
               .with(
                   "core/array/ArrayData", ".write(write.range(), durable", ".write(range, durable"),
           bug(
@@ -419,6 +419,7 @@ final class PlantedBugs {
           .addAll(PlantedStartBugs.ALL)
           .addAll(PlantedRedoBugs.ALL)
           .addAll(PlantedDiskBugs.ALL)
+          .addAll(PlantedChecksumBugs.ALL)
           .addAll(PlantedWayBugs.ALL)
           .build();
 }

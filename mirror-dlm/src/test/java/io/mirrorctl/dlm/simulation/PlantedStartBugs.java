@@ -36,12 +36,12 @@ final class PlantedStartBugs {
                   "} else { then.repeated(); env.ioWhenPossible(() -> {")
               .with(
                   "core/array/StartedRequests",
-                  "@Override public void done() { counted.end(true); held.close();",
+                  "@Override public void done() { try { counted.done(); } finally { held.close();",
                   """
                   private boolean free;
                   private void free() { if (!free) { free = true; held.close(); } }
                   @Override public void repeated() { free(); }
-                  @Override public void done() { counted.end(true); free();
+                  @Override public void done() { try { counted.done(); } finally { free();
                   """)
               .with(
                   "core/array/StartedRequests",

@@ -1,0 +1,227 @@
+package io.mirrorctl.core.simulation;
+
+import static java.nio.charset.StandardCharsets.US_ASCII;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.zip.CRC32C;
+
+/**
+ * Invariant I13, from the bytes on the disks: if the value of a block counts, every in-sync member
+ * holds a block with that value. It shares no code with what it judges.
+ *
+ * <p>A value counts if all in-sync members have the sign, none has the bit of its chunk or the mark
+ * of its page in any slot, and the newest valid copy of its page has it.
+ *
+ * <p>It remembers what it has read, until it hears that a disk has {@linkplain #changed changed}.
+ *
+ * <p>Threading: one thread.
+ */
+public final class ChecksumOracle {
+  private static final int BLOCK = 4096;
+  private static final int SECTOR = 512;
+
+  private static final int SUPERBLOCK = 4096;
+  private static final int SET_UUID = 16;
+  private static final int SIZE = 80;
+  private static final int BITMAP_OFFSET = 96;
+  private static final int DATA_OFFSET = 128;
+  private static final int UTIME = 192;
+  private static final long SIGN = 1L << 61;
+
+  private static final int CHUNK_SIZE = 52;
+  private static final int BITS = 256;
+
+  private static final int CRC = 20;
+  private static final int ARRAY = 24;
+  private static final int INDEX = 40;
+  private static final int NUMBER = 48;
+  private static final int VALUES_PER_PAGE = 52;
+  private static final int CONTENT = 96;
+  private static final int MARKS_PER_BLOCK = 8 * (BLOCK - CONTENT);
+
+  /**
+   * @param value its checksum as data
+   * @param kind its first line, if it has the right CRC for a block of the checksums' area
+   */
+  private record Block(ByteBuffer bytes, int value, String kind) {}
+
+  private record Layout(int blocks, long label, int slots, int valuesPerPage) {
+    int pages() {
+      return Math.ceilDiv(blocks, valuesPerPage);
+    }
+
+    long marks(int slot) {
+      return label + (1L + slot) * BLOCK;
+    }
+
+    long page(int index) {
+      return marks(slots) + (long) index * BLOCK;
+    }
+  }
+
+  private final Map<String, Map<Long, Block>> known = new HashMap<>();
+
+  /** These sectors of the disk may have changed. */
+  public void changed(SimDisk disk, SectorRange range) {
+    Map<Long, Block> blocks = known.computeIfAbsent(disk.name(), _ -> new HashMap<>());
+    for (long at = range.startBytes() / BLOCK * BLOCK; at < range.end() * SECTOR; at += BLOCK) {
+      blocks.remove(at);
+    }
+  }
+
+  /** Throws an error that names the block and the disk unless the invariant holds. */
+  public void check(List<SimDisk> inSync) {
+    int[] values = values(inSync);
+    for (SimDisk disk : inSync) {
+      long data = dataStart(disk);
+      for (int block = 0; block < values.length; block++) {
+        if (values[block] != 0 && values[block] != read(disk, data + (long) block * BLOCK).value) {
+          throw new AssertionError(
+              "I13: among %s a checksum counts for block %d, and %s holds other data"
+                  .formatted(inSync, block, disk));
+        }
+      }
+    }
+  }
+
+  /** Whether the members have checksums, and one counts for every block. */
+  public boolean isCovered(List<SimDisk> inSync) {
+    int[] values = values(inSync);
+    return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
+  }
+
+  /** Whether the members have checksums, and no bit and no mark. */
+  public boolean isUnmarked(List<SimDisk> inSync) {
+    return layout(inSync)
+        .filter(layout -> marked(inSync, layout).isEmpty() && dirty(inSync, layout).isEmpty())
+        .isPresent();
+  }
+
+  /** The values that count by block, 0 where none does; empty without checksums. */
+  private int[] values(List<SimDisk> inSync) {
+    Layout layout = layout(inSync).orElse(null);
+    if (layout == null) {
+      return new int[0];
+    }
+    int[] values = new int[layout.blocks];
+    BitSet marked = marked(inSync, layout);
+    BitSet dirty = dirty(inSync, layout);
+    for (int page = marked.nextClearBit(0);
+        page < layout.pages();
+        page = marked.nextClearBit(page + 1)) {
+      Optional<ByteBuffer> newest = newest(inSync, layout, page);
+      int first = page * layout.valuesPerPage;
+      int end = Math.min(layout.blocks, first + layout.valuesPerPage);
+      for (int block = first; newest.isPresent() && block < end; block++) {
+        values[block] = dirty.get(block) ? 0 : newest.get().getInt(CONTENT + 4 * (block - first));
+      }
+    }
+    return values;
+  }
+
+  private Optional<Layout> layout(List<SimDisk> inSync) {
+    if (inSync.isEmpty()
+        || inSync.stream().anyMatch(disk -> (superblock(disk).getLong(UTIME) & SIGN) == 0)) {
+      return Optional.empty();
+    }
+    long bytes = superblock(inSync.getFirst()).getLong(SIZE) * SECTOR;
+    long at = Math.ceilDiv(bytes, BLOCK) * BLOCK;
+    List<ByteBuffer> labels = copies(inSync, at, "MirrorSumsLabel\n", bytes);
+    Invariant.check(!labels.isEmpty(), "I13: %s have the sign of checksums, and no label", inSync);
+    ByteBuffer label = labels.getFirst();
+    var layout =
+        new Layout((int) (bytes / BLOCK), at, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));
+    Invariant.check(layout.pages() <= MARKS_PER_BLOCK, "too many pages for a simulation");
+    return Optional.of(layout);
+  }
+
+  /** By page. A slot of whose marks no member has a valid copy has all. */
+  private BitSet marked(List<SimDisk> inSync, Layout layout) {
+    var marked = new BitSet();
+    for (int slot = 0; slot < layout.slots; slot++) {
+      boolean isFound = false;
+      for (ByteBuffer copy : copies(inSync, layout.marks(slot), "MirrorSumsMarks\n", 0)) {
+        if (copy.getLong(NUMBER) == slot) {
+          marked.or(BitSet.valueOf(copy.slice(CONTENT, Math.ceilDiv(layout.pages(), 8))));
+          isFound = true;
+        }
+      }
+      if (!isFound) {
+        marked.set(0, layout.pages());
+      }
+    }
+    return marked.get(0, layout.pages());
+  }
+
+  /** By block. The bits of a slot fit into one block. */
+  private BitSet dirty(List<SimDisk> inSync, Layout layout) {
+    var dirty = new BitSet();
+    for (SimDisk disk : inSync) {
+      long bitmap = SUPERBLOCK + (long) superblock(disk).getInt(BITMAP_OFFSET) * SECTOR;
+      int inChunk = read(disk, bitmap).bytes.getInt(CHUNK_SIZE) / BLOCK;
+      int bytes = Math.ceilDiv(layout.blocks, 8 * inChunk);
+      for (int slot = 0; slot < layout.slots; slot++) {
+        BitSet.valueOf(read(disk, bitmap + (long) slot * BLOCK).bytes.slice(BITS, bytes)).stream()
+            .forEach(chunk -> dirty.set(chunk * inChunk, (chunk + 1) * inChunk));
+      }
+    }
+    return dirty.get(0, layout.blocks);
+  }
+
+  private Optional<ByteBuffer> newest(List<SimDisk> inSync, Layout layout, int page) {
+    return copies(inSync, layout.page(page), "MirrorSumsValue\n", page).stream()
+        .max(Comparator.comparingLong(copy -> copy.getLong(NUMBER)));
+  }
+
+  /** The valid copies of a block that is so far from the start of the data. */
+  private List<ByteBuffer> copies(List<SimDisk> inSync, long at, String kind, long index) {
+    ByteBuffer uuid = superblock(inSync.getFirst()).slice(SET_UUID, 16);
+    return inSync.stream()
+        .map(disk -> read(disk, dataStart(disk) + at))
+        .filter(block -> block.kind.equals(kind))
+        .map(Block::bytes)
+        .filter(bytes -> bytes.slice(ARRAY, 16).equals(uuid) && bytes.getLong(INDEX) == index)
+        .toList();
+  }
+
+  private ByteBuffer superblock(SimDisk disk) {
+    return read(disk, SUPERBLOCK).bytes;
+  }
+
+  private long dataStart(SimDisk disk) {
+    return superblock(disk).getLong(DATA_OFFSET) * SECTOR;
+  }
+
+  private Block read(SimDisk disk, long at) {
+    return known
+        .computeIfAbsent(disk.name(), _ -> new HashMap<>())
+        .computeIfAbsent(at, _ -> decode(disk.peek(at, BLOCK)));
+  }
+
+  private static Block decode(byte[] content) {
+    ByteBuffer bytes = ByteBuffer.wrap(content).order(ByteOrder.LITTLE_ENDIAN);
+    int value = crc(content);
+    int stored = bytes.getInt(CRC);
+    boolean isValid = crc(bytes.putInt(CRC, 0).array()) == stored;
+    return new Block(
+        bytes.putInt(CRC, stored),
+        value == 0 ? 1 : value,
+        isValid ? new String(content, 0, 16, US_ASCII) : "");
+  }
+
+  private static int crc(byte[] bytes) {
+    var crc = new CRC32C();
+    crc.update(bytes);
+    return (int) crc.getValue();
+  }
+}

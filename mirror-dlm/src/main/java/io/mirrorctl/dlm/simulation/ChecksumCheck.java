@@ -1,0 +1,200 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.resync.ScrubReport;
+import io.mirrorctl.core.simulation.ChecksumOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.SplittableRandom;
+import java.util.UUID;
+
+/**
+ * Invariants I13 and I14 in a life of an array with checksums. After every write that takes effect,
+ * the values that count are those of the data: on all in-sync members together, and on each one
+ * alone. No node calls good data wrong.
+ *
+ * <p>Data go wrong only at the {@linkplain #end end}, when all have checksums. Where none counts, a
+ * client or a copy may get wrong data, and there is nothing to judge.
+ */
+final class ChecksumCheck {
+  static final ChecksumArea AREA = new ChecksumArea(World.ARRAY_SECTORS * 512L, World.SLOTS, 12);
+
+  /** What a disk needs after the array's data. */
+  static final long ROOM = AREA.end() - AREA.arrayBytes();
+
+  private final World world;
+  private final SplittableRandom random;
+  private final ChecksumOracle oracle = new ChecksumOracle();
+
+  /** The name of the disk with wrong data; empty as long as there is none. */
+  private String liar = "";
+
+  /** What a member held some time before the clients ended. */
+  private byte[] older = new byte[0];
+
+  private int checks;
+
+  ChecksumCheck(World world) {
+    this.world = world;
+    this.random = world.simulation().random().split();
+  }
+
+  /** Gives a new array with checksums smaller pages, so that it has several. */
+  static void prepare(SimDisk member, UUID array) {
+    ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
+    ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false));
+    member.corrupt(World.DATA + AREA.arrayBytes(), label.array());
+  }
+
+  private List<SharedDisk> inSync() {
+    return world.bitmaps().inSync();
+  }
+
+  private List<SimDisk> members() {
+    return inSync().stream().map(SharedDisk::storage).toList();
+  }
+
+  /** These sectors of the disk may have changed. */
+  void changed(SharedDisk disk, SectorRange range) {
+    oracle.changed(disk.storage(), range);
+    oracle.check(members());
+    if (inSync().contains(disk) && !disk.hasFailed()) {
+      oracle.check(List.of(disk.storage()));
+    }
+  }
+
+  /** The power has gone: anything may have changed. */
+  void lostPower() {
+    for (SharedDisk disk : world.disks()) {
+      oracle.changed(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
+    }
+    inSync().forEach(disk -> changed(disk, new SectorRange(0, 0)));
+  }
+
+  /** A node has taken the array into use. */
+  void watch(Host host, ClusterArray array) {
+    if (array.array().checksums().status().isEmpty()) {
+      fail("I13: %s keeps no checksums".formatted(host));
+    }
+    array
+        .array()
+        .listen(event -> {
+          if (isFalse(event)) {
+            fail("I14: %s calls good data wrong: %s".formatted(host, event));
+          }
+        });
+  }
+
+  private boolean isFalse(ArrayEvent event) {
+    return switch (event) {
+      case ArrayEvent.WrongDataCorrected corrected -> !corrected.disk().equals(liar);
+      case ArrayEvent.WrongData _, ArrayEvent.ChecksumMismatch _ -> true;
+      default -> false;
+    };
+  }
+
+  private void fail(String what) {
+    world.simulation().fail(new AssertionError(what));
+  }
+
+  /** Begins a check that mends; on a thread of the node. */
+  void mend(ClusterArray array) throws IOException {
+    var _ = array.sync().scrub(new Scrubbing.Correction.Mend()).thenAccept(this::reported);
+  }
+
+  private void reported(ScrubReport report) {
+    checks += report.complete() ? 1 : 0;
+    for (Mismatch mismatch : report.mismatches()) {
+      if (!mismatch.wrong().stream().allMatch(liar::equals)) {
+        fail("I14: a check calls good data wrong: " + mismatch);
+      }
+    }
+  }
+
+  /** A page of checksums on this disk rots, or gets what was meant for another page. */
+  void spoilPage(SharedDisk disk) {
+    long at = World.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
+    long from = World.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
+    world.trace().say("FAULT: %s has a wrong page of checksums at %d", disk.name(), at);
+    byte[] wrong = disk.storage().peek(from, BLOCK_BYTES);
+    wrong[100] ^= (byte) random.nextInt(2);
+    disk.storage().corrupt(at, wrong);
+    changed(disk, SectorRange.coveringBytes(at, BLOCK_BYTES));
+  }
+
+  /** The members are whole; clients go on for a moment, so that a disk has writes to lose. */
+  void beforeClientsEnd() {
+    older = members().getFirst().peek(World.DATA, (int) AREA.end());
+    world.simulation().run(Duration.ofMillis(300));
+  }
+
+  /**
+   * The clients have ended, and all bits are clear. Everything gets its checksums; then one disk
+   * has wrong data, and is mended.
+   */
+  void end(Faults faults) {
+    Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
+    leaver.want(random.nextBoolean()); // else it leaves marks, and no bits
+    world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
+    leaver.want(true);
+    if (!oracle.isCovered(members())) { // a page was spoilt, or members differed when it was made
+      awaitCheck(faults);
+      Invariant.check(oracle.isCovered(members()), "I13: a check leaves blocks without checksums");
+    }
+    SimDisk disk = members().get(random.nextInt(members().size()));
+    liar = disk.name();
+    world.trace().say("FAULT: %s has lost and misplaced writes, and rots", liar);
+    loseWrites(disk);
+    disk.misread(anyBlock(), disk.peek(anyBlock(), BLOCK_BYTES));
+    byte[] rot = new byte[512];
+    random.nextBytes(rot);
+    disk.misread(anyBlock() + 512L * random.nextInt(8), rot);
+    faults.besideWrongData();
+    awaitCheck(faults);
+    for (SimDisk member : members()) {
+      Invariant.check(!member.misreads(), "I14: %s still has wrong data after a check", member);
+    }
+  }
+
+  private long anyBlock() {
+    return World.DATA + random.nextLong(AREA.blocks()) * BLOCK_BYTES;
+  }
+
+  /** Its old data and its old pages agree with each other. */
+  private void loseWrites(SimDisk disk) {
+    for (int at = 0; at < older.length; at += BLOCK_BYTES) {
+      if (at < AREA.arrayBytes() || at >= AREA.pageAt(0)) {
+        disk.misread(World.DATA + at, Arrays.copyOfRange(older, at, at + BLOCK_BYTES));
+      }
+    }
+  }
+
+  /** Some node checks all of the array, and has stored its pages. */
+  private void awaitCheck(Faults faults) {
+    world.await("all members are equal again", world::areWhole);
+    int before = checks;
+    world.await(
+        "a check has ended",
+        () -> {
+          if (checks == before && world.areWhole()) {
+            faults.mend();
+          }
+          return checks > before;
+        });
+    world.await(
+        "the check's pages are stored", () -> world.areWhole() && oracle.isUnmarked(members()));
+  }
+}

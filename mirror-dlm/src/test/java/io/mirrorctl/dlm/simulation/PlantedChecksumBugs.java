@@ -1,0 +1,36 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+
+/**
+ * Bugs of the checksums of an array that several nodes use. Fixed schedules find more, in {@code
+ * PlantedChecksumBugsTest} of mirror-core.
+ */
+final class PlantedChecksumBugs {
+  private PlantedChecksumBugs() {}
+
+  static final List<PlantedBug> ALL =
+      List.of(
+          bug(
+              "C9",
+              "a dead slot's marks are cleared, and not adopted",
+              "core/array/Checksums",
+              "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
+              "on.keeper().replace(List.of(slot));"),
+          bug(
+                  "C21",
+                  "a node that leaves with marks frees its slot",
+                  "dlm/cluster/ClusterArray",
+                  "&& !parts.array().checksums().hasMarks()",
+                  "")
+              .hanging(),
+          bug(
+              "C22",
+              "a disk that has lost writes is believed, as its old pages agree with it",
+              "core/array/ChecksumStorage",
+              ".max(Comparator.comparingLong(Page::number))",
+              ".min(Comparator.comparingLong(Page::number))"));
+}
