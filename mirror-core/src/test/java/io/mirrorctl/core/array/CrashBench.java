@@ -44,7 +44,7 @@ final class CrashBench {
     return env(io, 2);
   }
 
-  private static Env env(Executor io, long seed) {
+  static Env env(Executor io, long seed) {
     return new Env(
         Ticker.systemTicker(),
         InstantSource.fixed(Instant.ofEpochSecond(1_800_000_000)),
@@ -107,6 +107,9 @@ final class CrashBench {
         pass.checkpoint(next.get().end());
       }
       next = pass.next(next.get().end());
+    }
+    while (pass.copyChecksums()) {
+      // the next pages
     }
     var _ = pass.finish();
   }

@@ -8,6 +8,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Arrays;
+import java.util.UUID;
 import java.util.stream.Stream;
 import java.util.zip.CRC32C;
 import org.junit.jupiter.api.DynamicTest;
@@ -87,6 +88,43 @@ class FormatFuzzTest {
       ClaimCodec.encodeInto(written, claim);
       assertThat(ClaimCodec.decode(written, 1)).isEqualTo(read);
     }
+  }
+
+  /** A label, marks or a page of checksums, once as it is and once with the right checksum. */
+  static void checksums(byte[] input) {
+    ByteBuffer block = littleEndian(Arrays.copyOf(input, PAGE));
+    readChecksums(block);
+    var crc = new CRC32C();
+    crc.update(block.putInt(20, 0).duplicate());
+    readChecksums(block.putInt(20, (int) crc.getValue()));
+  }
+
+  /** It is asked for what it says of itself, so that any size and index get through. */
+  private static void readChecksums(ByteBuffer block) {
+    UUID array = MdUuid.at(block, 24);
+    long bytes = block.getLong(40);
+    int index = block.getInt(40);
+    int slots = block.getInt(48);
+    ByteBuffer written = ByteBuffer.allocate(PAGE);
+    ChecksumCodec.label(block, array, bytes, slots)
+        .ifPresent(label -> {
+          ChecksumArea area = label.area();
+          assertThat(area.marksAt(0, 0)).isGreaterThan(bytes);
+          assertThat(area.pageAt(0)).isGreaterThan(area.marksAt(slots - 1, area.markBlocks() - 1));
+          assertThat(area.rangeOf(area.pages() - 1).end()).isEqualTo(bytes / PAGE * 8);
+          ChecksumCodec.encodeLabel(written, array, label);
+          assertThat(ChecksumCodec.label(written, array, bytes, slots)).contains(label);
+        });
+    ChecksumCodec.marks(block, array, slots, index)
+        .ifPresent(marks -> {
+          ChecksumCodec.encodeMarks(written, array, slots, index, marks);
+          assertThat(ChecksumCodec.marks(written, array, slots, index)).contains(marks);
+        });
+    ChecksumCodec.page(block, array, index)
+        .ifPresent(page -> {
+          ChecksumCodec.encodePage(written, array, index, page);
+          assertThat(ChecksumCodec.page(written, array, index)).contains(page);
+        });
   }
 
   /**

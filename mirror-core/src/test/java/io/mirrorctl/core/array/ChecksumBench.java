@@ -1,0 +1,162 @@
+package io.mirrorctl.core.array;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.Scrubbing.Correction;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.ChecksumOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+import java.util.function.Predicate;
+
+/**
+ * As {@link CrashBench}, with checksums: eight blocks in two chunks and three pages. So a chunk has
+ * two pages, and the second page lies in both chunks.
+ */
+final class ChecksumBench {
+  static final int BLOCKS = 8;
+  static final int VALUES_PER_PAGE = 3;
+  static final long DATA = 1 << 20;
+  static final long DISK_BYTES = DATA + 24L * BLOCK_BYTES;
+
+  private ChecksumBench() {}
+
+  /** Two members of a stopped array, all of whose blocks have checksums. */
+  static List<SimDisk> covered(BitmapKind kind) throws IOException {
+    List<SimDisk> disks = List.of(disk(0), disk(1));
+    ArrayCreation.plan(
+            new ArrayCreation.Request(
+                "any:crash",
+                disks,
+                List.of(),
+                List.of(),
+                kind,
+                DiskSharers.SLOTS,
+                kind == BitmapKind.CLUSTERED ? "c" : "",
+                4L * BLOCK_BYTES,
+                BLOCKS * BLOCK_BYTES / SectorRange.SECTOR_BYTES,
+                true,
+                false,
+                false),
+            CrashBench.env(Runnable::run, 1))
+        .write();
+    try (MirrorArray array = assemble(disks)) {
+      array.checksums().turnOn(Checksums.Verify.CACHED, VALUES_PER_PAGE);
+      fill(array);
+    }
+    assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
+    return ArrayRig.reopen(disks);
+  }
+
+  static SimDisk disk(int number) {
+    return new SimDisk("disk" + number, DISK_BYTES);
+  }
+
+  static MirrorArray assemble(List<SimDisk> disks) throws IOException {
+    return CrashBench.assemble(disks, true, Runnable::run);
+  }
+
+  static SectorRange blocks(long first, long count) {
+    return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
+  }
+
+  /** A block whose versions differ in one sector, so that a power cut has few outcomes. */
+  static byte[] content(int version) {
+    return Arrays.copyOf(ArrayRig.bytes(version, 512), BLOCK_BYTES);
+  }
+
+  static void write(MirrorArray array, long block, int version) throws IOException {
+    array.device().write(block * BLOCK_BYTES, ByteBuffer.wrap(content(version)), WriteOption.NONE);
+  }
+
+  static byte[] read(MirrorArray array, long block) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
+    array.device().read(block * BLOCK_BYTES, data);
+    return data.array();
+  }
+
+  /** One turn in which unknown pages are filled from the data. */
+  static void fill(MirrorArray array) throws IOException {
+    ChecksumWork work = array.checksums().work();
+    work.beginTurn();
+    for (Optional<SectorRange> next = work.unfilled(0, 1);
+        next.isPresent();
+        next = work.unfilled(next.get().end(), 1)) {
+      var _ = array.scrubbing().fill(next.get());
+    }
+    work.endTurn();
+  }
+
+  /** What the bitmap's daemon does after a sweep. */
+  static void store(MirrorArray array) throws IOException {
+    array.checksums().work().tick(false);
+  }
+
+  /** One turn in which all of the array is checked. */
+  static List<Mismatch> check(MirrorArray array, Correction correction) throws IOException {
+    array.checksums().work().beginTurn();
+    List<Mismatch> found =
+        array.scrubbing().check(new SectorRange(0, array.scrubbing().sizeSectors()), correction);
+    array.checksums().work().endTurn();
+    return found;
+  }
+
+  /** Something that happens between two operations of a disk. */
+  interface Event {
+    void run() throws IOException;
+  }
+
+  /**
+   * Lets it happen before the first such operation.
+   *
+   * @param disk takes the hook
+   * @return whether it has happened
+   */
+  static AtomicBoolean once(
+      Consumer<SimDisk.Hook> disk, Predicate<SimOperation> when, Event event) {
+    var happened = new AtomicBoolean();
+    disk.accept(operation -> {
+      if (when.test(operation) && !happened.getAndSet(true)) {
+        event.run();
+      }
+    });
+    return happened;
+  }
+
+  /** I13 for these in-sync members together, and for each alone. */
+  static void assertTrueOnDisks(List<SimDisk> inSync) {
+    var oracle = new ChecksumOracle();
+    oracle.check(inSync);
+    inSync.forEach(disk -> oracle.check(List.of(disk)));
+  }
+
+  /** Neither reads nor a check call anything wrong, nor has anything since the array started. */
+  static void assertNoneIsCalledWrong(MirrorArray array) throws IOException {
+    array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
+    List<String> wrong = new ArrayList<>();
+    check(array, new Correction.Off()).forEach(mismatch -> wrong.addAll(mismatch.wrong()));
+    assertThat(wrong).as("I14: disks that a check calls wrong").isEmpty();
+    assertNoneWasCounted(array);
+  }
+
+  static void assertNoneWasCounted(MirrorArray array) {
+    array
+        .checksums()
+        .status()
+        .ifPresent(status -> {
+          assertThat(status.wrongBlocks()).as("I14: blocks called wrong").isEmpty();
+          assertThat(status.unresolvedBlocks()).as("I14: blocks called wrong everywhere").isZero();
+        });
+  }
+}

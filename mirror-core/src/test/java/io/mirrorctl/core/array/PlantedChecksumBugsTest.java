@@ -1,0 +1,234 @@
+package io.mirrorctl.core.array;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantedClasses;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Bugs of the checksums, each put into the product's source, and the test that has to find it. */
+@Tag("proof")
+@ExtendWith(Silent.class)
+class PlantedChecksumBugsTest {
+  private static final String UNTRUE = "I13: among";
+  private static final String ACCUSED = "I14:";
+
+  /**
+   * @param test of this package, as {@code Class#method}
+   * @param complaint a part of what that test says then
+   */
+  record Sought(PlantedBug bug, String test, String complaint) {
+    @Override
+    public String toString() {
+      return bug.name() + ": " + bug.what();
+    }
+  }
+
+  private static PlantedBug bug(String name, String what, String file, String right, String wrong) {
+    return new PlantedBug(name, what, List.of(), Optional.empty())
+        .with("core/" + file, right, wrong);
+  }
+
+  static Stream<Sought> ofOneNode() {
+    return Stream.of(
+        new Sought(
+            bug(
+                "C1",
+                "marks go out after the flush",
+                "array/SlotStorage",
+                "beforeFlush.run(); writes.flushReceivers();",
+                "writes.flushReceivers(); beforeFlush.run();"),
+            "ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C2",
+                "a needed chunk marks only pages that were noted",
+                "array/SyncPass",
+                "checksums.forget(geometry.chunkRange(chunk));",
+                ""),
+            "ChecksumSchedulesTest#aWriteThatFailsOnAllMembersLeavesNoOldValue",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C3",
+                "the note is made after the write is counted out",
+                "array/CountedWrite",
+                "note.run();",
+                "end(true); note.run();"),
+            "ChecksumSchedulesTest#sweepsThatComeBeforeTheNoteOfAWriteLeaveItsBit",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C4",
+                "a mark goes though a note has come since",
+                "checksum/ChecksumTable",
+                "&& draft.from.changes() == draft.changes",
+                ""),
+            "ChecksumSchedulesTest#aWriteWhileItsPageIsFlushedKeepsTheMark",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C5",
+                "a mark goes without a flush of its page",
+                "array/ChecksumKeeper",
+                "parts.writes().flushReceivers(); if (mayStore()",
+                "if (mayStore()"),
+            "ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C6",
+                "pages are made and written while a role is vacant",
+                "array/ChecksumKeeper",
+                "&& isClearable.getAsBoolean()",
+                ""),
+            "ChecksumSchedulesTest#noValueIsMadeWhileAMemberIsAway",
+            "disk1"),
+        new Sought(
+            bug(
+                "C7",
+                "a page is put together from one member's copy",
+                "array/ChecksumStorage",
+                ".limit(areEqual ? 1 : copies.size())",
+                ".limit(1)"),
+            "ChecksumSchedulesTest#aPageIsNotPutTogetherFromADiskThatDroppedWrites",
+            "expected"),
+        new Sought(
+            bug(
+                "C8",
+                "a part of a block leaves the old value",
+                "checksum/ChecksumTable",
+                "own.put((int) (block - start), written.get(block));",
+                "if (written.get(block) != NONE) { own.put((int) (block - start), written.get(block)); }"),
+            "ChecksumCrashTest#afterPartsOfBlocksAndTrims",
+            "I1"),
+        new Sought(
+            bug(
+                "C11",
+                "the sign comes back without all marks",
+                "array/Checksums",
+                "on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));",
+                "on.keeper().load(parts.cluster().slot());"),
+            "ChecksumsTest#offStaysOffAndOnAgainTrustsNoOldPage",
+            "Mismatch"),
+        new Sought(
+            bug(
+                "C12",
+                "a mismatch is judged without the range",
+                "array/ChecksumRequests",
+                "rangeHeld ? null : parts.ranges().acquire(blocks)",
+                "offset >= 0 ? null : parts.ranges().acquire(blocks)"),
+            "ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
+            ACCUSED),
+        new Sought(
+            bug(
+                "C13",
+                "a disk filled from a wrong half makes that right",
+                "checksum/ChecksumTable",
+                "before.get(block) == NONE &&",
+                ""),
+            "ChecksumSchedulesTest#aDiskThatIsFilledFromAWrongHalfDoesNotMakeItRight",
+            "size"),
+        new Sought(
+            bug(
+                "C16",
+                "a member that is filled gets no pages",
+                "array/ChecksumKeeper",
+                "storage.writePages(first, pages, Leg::isRecovering);",
+                ""),
+            "ChecksumSchedulesTest#aMemberThatReturnsGetsThePageThatItMissed",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C19",
+                "the source of a copy is not verified",
+                "array/RangeCopy",
+                "kept.isEmpty() ? BlockValues.EMPTY : kept.get().lookup().expected(range);",
+                "BlockValues.EMPTY;"),
+            "WrongDataTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",
+            "expected"),
+        new Sought(
+            bug(
+                "C20",
+                "the sign on one member is enough",
+                "array/AssemblyPlan",
+                ".allMatch(place -> place.candidate().superblock().keepsChecksums());",
+                ".anyMatch(place -> place.candidate().superblock().keepsChecksums());"),
+            "ChecksumsTest#whatAnotherProgramWroteMakesThemVoidNotWrong",
+            "size"));
+  }
+
+  static Stream<Sought> ofSeveralNodes() {
+    return Stream.of(
+        new Sought(
+            bug(
+                "C9",
+                "a dead slot's marks are cleared, and not adopted",
+                "array/Checksums",
+                "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
+                "on.keeper().replace(List.of(slot));"),
+            "SharedChecksumsTest#theMarksOfADeadNodeAreTakenOver",
+            UNTRUE),
+        new Sought(
+            bug(
+                    "C10",
+                    "marks are read before bits, and once",
+                    "array/ChecksumLookup",
+                    "written.addAll(dirtyIn(slot, range)); written.addAll(markedIn(slot, range));",
+                    "written.addAll(markedIn(slot, range)); written.addAll(dirtyIn(slot, range));")
+                .with("core/array/Verifier", "values = lookup.proven(copies.range(), true);", ""),
+            "SharedChecksumsTest#aSweepBetweenTheReadsOfASlotHidesNoWrite",
+            ACCUSED),
+        new Sought(
+            bug(
+                "C14",
+                "a node keeps notes past its turn",
+                "array/ChecksumWork",
+                "kept.table().forgetNotes();",
+                ""),
+            "SharedChecksumsTest#aNodeKeepsNoPartOfAPageForItsNextTurn",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C15",
+                "a mismatch is judged beside a takeover",
+                "array/Verifier",
+                "values = lookup.proven(copies.range(), true);",
+                ""),
+            "SharedChecksumsTest#aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite",
+            ACCUSED),
+        new Sought(
+            bug(
+                "C17",
+                "a member that is filled gets no marks",
+                "array/ChecksumKeeper",
+                "storage.writeMarks(slot, marks, Leg::isRecovering, false);",
+                ""),
+            "SharedChecksumsTest#aMemberThatIsFilledGetsTheMarksOfAllSlots",
+            UNTRUE),
+        new Sought(
+            bug(
+                "C18",
+                "marks are not all written again after a change of members",
+                "array/ChecksumKeeper",
+                "durable || !now.equals(marksWritten);",
+                "durable;"),
+            "SharedChecksumsTest#aNodeWritesAllItsMarksAgainAfterAChangeOfMembers",
+            UNTRUE));
+  }
+
+  @ParameterizedTest
+  @MethodSource({"ofOneNode", "ofSeveralNodes"})
+  void itsTestFindsTheBug(Sought sought) throws Exception {
+    assertThat(new PlantedClasses(sought.bug()).failureOf("core.array." + sought.test()))
+        .hasValueSatisfying(failure -> assertThat(failure).contains(sought.complaint()));
+  }
+}

@@ -1,0 +1,187 @@
+package io.mirrorctl.core.checksum;
+
+import static io.mirrorctl.core.checksum.BlockValues.NONE;
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.util.Map;
+import java.util.Random;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Test;
+
+class ChecksumTableTest {
+  /** Pages of four, four and two values. */
+  private static final ChecksumArea AREA = new ChecksumArea(10 * BLOCK_BYTES + 512, 1, 4);
+
+  private static final Page STORED = new Page(7, ImmutableIntArray.of(11, 12, 13, 14));
+
+  private final ChecksumTable table = new ChecksumTable(AREA, 1 << 20);
+
+  private static SectorRange blocks(long first, long count) {
+    return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
+  }
+
+  private static BlockValues values(long first, int... each) {
+    BlockValues values = BlockValues.none(blocks(first, each.length));
+    for (int i = 0; i < each.length; i++) {
+      values.set(first + i, each[i]);
+    }
+    return values;
+  }
+
+  private static int[] all(BlockValues values) {
+    return LongStream.range(values.first(), values.end()).mapToInt(values::get).toArray();
+  }
+
+  private int[] firstPage() {
+    return all(table.valuesOf(AREA.rangeOf(0), Map.of(0, STORED)));
+  }
+
+  @Test
+  void aNoteAmendsThePageThatCountedAndMarksItUntilItIsStored() {
+    assertThat(firstPage()).containsExactly(11, 12, 13, 14);
+    table.note(values(1, 22, NONE));
+    assertThat(firstPage()).containsExactly(11, 22, NONE, 14);
+    assertThat(table.takeMarks(false).get(0).stream()).containsExactly(0);
+    assertThat(table.nextUnknown(0)).isEqualTo(-1);
+
+    ChecksumTable.Draft draft = table.draft(0, STORED).orElseThrow();
+    assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, NONE, 14)));
+    assertThat(table.hasMarks()).isTrue();
+    table.stored(draft);
+    assertThat(table.nextPending(0)).isEqualTo(-1);
+    assertThat(table.takeMarks(false).get(0).stream()).isEmpty();
+  }
+
+  @Test
+  void anUnknownPageHasOnlyItsNotesUntilTheyAreComplete() {
+    table.forget(blocks(3, 1));
+    table.note(values(0, 21, 22, 23));
+    assertThat(firstPage()).containsExactly(21, 22, 23, NONE);
+    assertThat(table.draft(0, STORED)).isEmpty();
+    assertThat(table.unknown().stream()).containsExactly(0);
+
+    table.note(values(3, 24));
+    assertThat(table.nextPending(0)).isZero();
+    assertThat(table.unknown().stream()).isEmpty();
+  }
+
+  @Test
+  void theLastPageIsCompleteWithoutThePartOfABlock() {
+    table.forget(blocks(8, 1));
+    table.note(values(8, 1, 2, 3));
+    assertThat(table.draft(2, Page.EMPTY).orElseThrow().page().values().toArray())
+        .containsExactly(1, 2);
+  }
+
+  @Test
+  void aDraftTakesNoMarkAwayAfterANoteOrAfterItsPageWasForgotten() {
+    table.note(values(0, 21));
+    ChecksumTable.Draft before = table.draft(0, STORED).orElseThrow();
+    table.note(values(0, 31));
+    table.stored(before);
+    assertThat(firstPage()).containsExactly(31, 12, 13, 14);
+
+    table.forget(blocks(0, 1));
+    table.note(values(0, 41)); // as many notes as the draft has seen
+    table.stored(before);
+    assertThat(firstPage()).containsExactly(41, NONE, NONE, NONE);
+  }
+
+  @Test
+  void whatIsLearntReplacesNoValue() {
+    assertThat(table.learn(values(0, 91, 92), values(0, 11, 12))).isEmpty();
+    assertThat(table.learn(values(0, NONE), BlockValues.EMPTY)).isEmpty();
+    assertThat(table.hasMarks()).isFalse();
+
+    assertThat(table.learn(values(0, 91, 92), values(0, 11, NONE))).containsExactly(0);
+    assertThat(firstPage()).containsExactly(11, 92, 13, 14);
+  }
+
+  @Test
+  void blocksThatGiveNoValueCompleteAnUnknownPageAndKeepTheirNotes() {
+    table.forget(blocks(0, 1));
+    table.note(values(1, 22));
+    var _ = table.learn(BlockValues.none(AREA.rangeOf(0)), BlockValues.EMPTY);
+    assertThat(table.draft(0, STORED).orElseThrow().page().values().toArray())
+        .containsExactly(NONE, 22, NONE, NONE);
+  }
+
+  @Test
+  void onlyAPageThatCountsIsWrittenAgainAsItIs() {
+    table.forget(blocks(4, 1));
+    table.rewrite(0);
+    table.rewrite(1);
+    assertThat(table.draft(0, STORED).orElseThrow().page().values()).isEqualTo(STORED.values());
+    assertThat(table.draft(1, STORED)).isEmpty();
+  }
+
+  @Test
+  void pagesWhoseNotesAreForgottenStayMarked() {
+    table.note(values(3, 24, 25));
+    table.forgetNotes();
+    assertThat(table.unknown().stream()).containsExactly(0, 1);
+    assertThat(firstPage()).containsOnly(NONE);
+  }
+
+  @Test
+  void notesBeyondTheBudgetCostCoverageAndNoTruth() {
+    var area = new ChecksumArea(4000L * BLOCK_BYTES, 1, 40);
+    var small = new ChecksumTable(area, 8192);
+    int[] written = new int[4000];
+    var random = new Random(1);
+    for (int value = 1; value <= 3000; value++) {
+      int block = random.nextInt(written.length);
+      written[block] = value;
+      small.note(values(block, value));
+    }
+    assertThat(small.isCrowded()).isTrue();
+    assertThat(small.takeMarks(false).get(0).cardinality()).isEqualTo(area.pages());
+    assertThat(small.unknown().cardinality()).isBetween(1, area.pages() - 1);
+    int[] known = all(small.valuesOf(blocks(0, written.length), Map.of()));
+    int notes = 0;
+    for (int block = 0; block < written.length; block++) {
+      assertThat(known[block]).isIn(NONE, written[block]);
+      notes += known[block] == NONE ? 0 : 1;
+    }
+    assertThat(notes).as("notes of six bytes").isBetween(1, 8192 / 6);
+
+    for (int page = small.nextPending(0); page >= 0; page = small.nextPending(page + 1)) {
+      small.stored(small.draft(page, Page.EMPTY).orElseThrow());
+    }
+    small.forget(small.unknown());
+    assertThat(small.isCrowded()).isFalse();
+  }
+
+  @Test
+  void theCacheKeepsThePagesThatWereUsedLast() {
+    var small = new ChecksumTable(AREA, 2 * BLOCK_BYTES);
+    assertThat(small.cachesAll()).isFalse();
+    small.cache(0, STORED);
+    small.cache(1, STORED);
+    assertThat(all(small.cached(AREA.rangeOf(0)).orElseThrow())).containsExactly(11, 12, 13, 14);
+    small.cache(2, STORED);
+    assertThat(small.isCached(AREA.rangeOf(0))).isTrue();
+    assertThat(small.cached(AREA.rangeOf(1))).isEmpty();
+
+    small.forget(AREA.rangeOf(1));
+    assertThat(all(small.cached(AREA.rangeOf(1)).orElseThrow())).containsOnly(NONE);
+  }
+
+  @Test
+  void onlyBlocksOfMarksThatChangedAreHandedOut() {
+    var large = new ChecksumTable(new ChecksumArea(3L * MARKS_PER_BLOCK * BLOCK_BYTES, 1, 1), 4096);
+    large.forget(blocks(MARKS_PER_BLOCK + 5, 1));
+    assertThat(large.takeMarks(false))
+        .hasSize(1)
+        .hasEntrySatisfying(1, marks -> assertThat(marks.stream()).containsExactly(5));
+    large.forget(blocks(MARKS_PER_BLOCK + 5, 1));
+    assertThat(large.takeMarks(false)).isEmpty();
+    assertThat(large.takeMarks(true)).containsOnlyKeys(0, 1, 2);
+  }
+}
