@@ -76,6 +76,23 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
+  @Test
+  void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
+    var run = demo("--checksums", "--size", "32M", "--json").run();
+
+    assertThat(inOneLine(run.err()))
+        .contains(
+            "The disks differ in 32 places",
+            "gets the right data: SHA-256 equal",
+            "n1 is stopped and the disks are compared byte by byte: equal");
+    var outcome = JsonMapper.shared().readTree(run.out());
+    assertThat(outcome.get("mendedByReads").asInt())
+        .isPositive()
+        .isEqualTo(32 - outcome.get("mendedByCheck").asInt());
+    assertThat(scratch).isEmptyDirectory();
+    assertThat(usersState()).doesNotExist();
+  }
+
   @Tag("proof")
   @Test
   void aDiskWithTwoPathsOutlivesANode() throws IOException {

@@ -50,6 +50,12 @@ public final class KernelCheck {
     return this;
   }
 
+  /** At the end, writes 1 MiB of the letter w to the start of the array. */
+  public KernelCheck writing() {
+    options.add("-w");
+    return this;
+  }
+
   private KernelCheck option(String name, Object value) {
     options.addAll(Arrays.asList(name, value.toString()));
     return this;

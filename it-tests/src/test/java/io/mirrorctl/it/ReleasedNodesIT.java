@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -14,6 +15,7 @@ import java.util.List;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -147,5 +149,68 @@ class ReleasedNodesIT {
       }
     }
     MemberFiles.assertEqualAndClean(disks);
+  }
+
+  @Test
+  void aReleasedNodeUsesAnArrayWithChecksumsWhichAreVoidThen() throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(SECOND);
+    ChecksumArrays.create(directory);
+    String assemble = MemberFiles.assemble("m", disks);
+    NodeProcess node = start(null, "n1", "--assemble", assemble);
+    ChecksumArrays.write(node, 0, 'x');
+    ChecksumArrays.awaitCovered(node);
+    assertThat(node.terminate()).as(node.log()).isZero();
+
+    node = start(old, "n1", "--assemble", assemble);
+    ChecksumArrays.assertHolds(node, 0, 'x');
+    ChecksumArrays.write(node, 0, 'y');
+    Path socket = node.ready().socket();
+    Tool.Output grow =
+        MemberFiles.mirrorctl("grow", "m", "--checksums", "on", "--socket", socket).runToAnyEnd();
+    assertThat(grow.status()).isEqualTo(2);
+    assertThat(grow.err()).contains("is of an older release");
+    assertThat(MemberFiles.mirrorctl("check", "m", "--mend", "--socket", socket).run().err())
+        .contains("it has only compared");
+    assertThat(node.terminate()).as(node.log()).isZero();
+
+    ChecksumArrays.assertMadeAnew(directory, disks, 'y');
+  }
+
+  @Test
+  void aReleasedNodeIsRefusedBesideOneThatKeepsChecksums() throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(SECOND);
+    ChecksumArrays.create(directory, "--cluster", "c");
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+      Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
+      NodeProcess present = start(null, "n1", common);
+      NodeProcess released = start(old, "n2", common);
+      assertThat(assemble(present).status()).isZero();
+      ChecksumArrays.awaitCovered(present);
+
+      Tool.Output refused = assemble(released);
+      assertThat(refused.status()).isEqualTo(1);
+      assertThat(refused.err()).contains("checksums is");
+
+      ClusterNodes.ask(present, new NodeRequest.Stop("m"));
+      assertThat(assemble(released).status()).isZero();
+      ChecksumArrays.write(released, 0, 'y');
+      assertThat(assemble(present).status()).isZero();
+      assertThat(ClusterNodes.detail(present).checksums()).isEmpty();
+
+      ClusterNodes.ask(present, new NodeRequest.Stop("m"));
+      ClusterNodes.awaitInSync(released);
+      assertThat(released.terminate()).as(released.log()).isZero();
+      assertThat(assemble(present).out()).contains("checksums are made anew");
+      ChecksumArrays.awaitCovered(present);
+      assertThat(ChecksumArrays.mend(present).mismatches()).isEmpty();
+      ChecksumArrays.assertHolds(present, 0, 'y');
+      assertThat(present.terminate()).as(present.log()).isZero();
+    }
+  }
+
+  private Tool.Output assemble(NodeProcess node) {
+    return MemberFiles.mirrorctl(
+            "assemble", "m", disks.get(0), disks.get(1), "--socket", node.ready().socket())
+        .runToAnyEnd();
   }
 }

@@ -1,0 +1,104 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.collect.ObjectArrays;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/** The array {@code m} with checksums, whose data are letters. */
+final class ChecksumArrays {
+  static final int MIB = 1 << 20;
+
+  private ChecksumArrays() {}
+
+  /** Makes the files a and b, and the array on them. */
+  static List<Path> create(Path directory, Object... more) {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    Tool.of("truncate", "-s", "16M", disks.get(0), disks.get(1)).run();
+    Object[] always = {"create", "m", disks.get(0), disks.get(1), "--checksums", "--assume-clean"};
+    MemberFiles.mirrorctl(ObjectArrays.concat(always, more, Object.class)).run();
+    return disks;
+  }
+
+  /** Starts a node without a cluster. */
+  static NodeProcess alone(Path directory, String name, List<Path> disks) {
+    return NodeProcess.startIn(
+        directory.resolve(name + ".state"),
+        directory.resolve(name + ".log"),
+        "--name",
+        name,
+        "--socket",
+        directory.resolve(name + ".sock"),
+        "--nbd",
+        "unix:" + directory.resolve(name + ".nbd"),
+        "--assemble",
+        MemberFiles.assemble("m", disks));
+  }
+
+  private static byte[] letters(char letter) {
+    byte[] bytes = new byte[MIB];
+    Arrays.fill(bytes, (byte) letter);
+    return bytes;
+  }
+
+  /** Fills one MiB of the array. */
+  static void write(NodeProcess node, long offset, char letter) throws IOException {
+    ClusterNodes.awaitExport(node);
+    try (NbdDevice client = ClusterNodes.connect(node)) {
+      client.write(offset, ByteBuffer.wrap(letters(letter)), WriteOption.NONE);
+      client.flush();
+    }
+  }
+
+  static void assertHolds(NodeProcess node, long offset, char letter) throws IOException {
+    ClusterNodes.awaitExport(node);
+    try (NbdDevice client = ClusterNodes.connect(node)) {
+      ByteBuffer read = ByteBuffer.allocate(MIB);
+      client.read(offset, read);
+      assertThat(Arrays.mismatch(read.array(), letters(letter)))
+          .as("first wrong byte")
+          .isEqualTo(-1);
+    }
+  }
+
+  static ArrayDetail awaitCovered(NodeProcess node) throws IOException, InterruptedException {
+    OptionalLong limit = OptionalLong.of(GiveUp.AFTER.toMillis());
+    return ClusterNodes.ask(
+        node, new NodeRequest.Wait("m", NodeRequest.Wait.Until.CHECKSUMS, limit));
+  }
+
+  static ScrubResult mend(NodeProcess node) throws IOException, InterruptedException {
+    return ClusterNodes.ask(node, new NodeRequest.Scrub("m", false, Optional.empty(), true));
+  }
+
+  /**
+   * After another program has filled the first MiB: the checksums are void, blame nothing, and are
+   * made anew from its data.
+   */
+  static void assertMadeAnew(Path directory, List<Path> disks, char letter) throws Exception {
+    assertThat(MemberFiles.mirrorctl("examine", disks.get(0)).run().out())
+        .contains("Data Checksums : void");
+    try (NodeProcess node = alone(directory, "after", disks)) {
+      assertHolds(node, 0, letter);
+      assertThat(awaitCovered(node).notices()).anyMatch(n -> n.contains("checksums are made anew"));
+      assertThat(mend(node).mismatches()).isEmpty();
+      assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();
+
+      MemberFiles.spoil(disks.get(0), 0);
+      assertThat(mend(node).mendedBytes()).isEqualTo(4096);
+      assertHolds(node, 0, letter);
+    }
+  }
+}

@@ -1,0 +1,69 @@
+package io.mirrorctl.it;
+
+import static io.mirrorctl.it.ChecksumArrays.MIB;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.node.daemon.ArrayDetail;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Nodes as processes, whose disks change by themselves. */
+@Tag("safety")
+class ChecksumsIT {
+  @TempDir Path directory;
+
+  @Test
+  void aClientReadsWhatItWroteAndTheDiskIsMended() throws Exception {
+    List<Path> disks = ChecksumArrays.create(directory);
+    try (NodeProcess node = ChecksumArrays.alone(directory, "n1", disks)) {
+      ChecksumArrays.write(node, 0, 'x');
+      ChecksumArrays.awaitCovered(node);
+      assertThat(node.terminate()).as(node.log()).isZero();
+      MemberFiles.spoil(disks.get(0), 0); // the read goes to one of the two
+      MemberFiles.spoil(disks.get(1), 8192);
+      node.restart();
+
+      ChecksumArrays.assertHolds(node, 0, 'x');
+
+      assertThat(ClusterNodes.detail(node).members())
+          .extracting(ArrayDetail.Member::wrongBlocks)
+          .contains(1L);
+      ClusterNodes.soon("the event", () -> node.log().contains("held wrong data in sectors"));
+      assertThat(ChecksumArrays.mend(node).leavesFaults()).isFalse();
+      assertThat(node.terminate()).as(node.log()).isZero();
+    }
+    MemberFiles.assertEqualAndClean(disks);
+  }
+
+  /** Takes a minute: nodes make checksums of what they wrote only after a rest. */
+  @Tag("proof")
+  @Test
+  void whatTwoNodesWroteGetsChecksumsByWhichACheckMends() throws Exception {
+    List<Path> disks = ChecksumArrays.create(directory, "--cluster", "c");
+    try (var nodes = new ClusterNodes(directory, Duration.ofSeconds(15))) {
+      NodeProcess one = nodes.start("n1", "--assemble", MemberFiles.assemble("m", disks));
+      NodeProcess two = nodes.start("n2", "--assemble", MemberFiles.assemble("m", disks));
+      ChecksumArrays.write(one, 0, 'x');
+      ChecksumArrays.write(two, 8 * MIB, 'y');
+      ChecksumArrays.awaitCovered(one);
+      ChecksumArrays.awaitCovered(two);
+      MemberFiles.spoil(disks.get(0), 0);
+      MemberFiles.spoil(disks.get(1), 8 * MIB);
+
+      String said =
+          MemberFiles.mirrorctl("check", "m", "--mend", "--socket", one.ready().socket())
+              .run()
+              .out();
+
+      assertThat(said).contains("8 KiB differed and were mended");
+      ChecksumArrays.assertHolds(two, 0, 'x');
+      ChecksumArrays.assertHolds(one, 8 * MIB, 'y');
+      nodes.endCleanly();
+    }
+    assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
+  }
+}
