@@ -41,7 +41,8 @@ class OperatingIT {
   /** Said only by what takes a while. */
   private static final Pattern PROGRESS =
       Pattern.compile(
-          "^(resync|recovery|check|repair|compare of [^:]*): \\d+ %.*\n", Pattern.MULTILINE);
+          "^(resync|recovery|check|repair|checksums|compare of [^:]*): \\d+ %.*\n",
+          Pattern.MULTILINE);
 
   @TempDir(cleanup = CleanupMode.ON_SUCCESS)
   Path directory;

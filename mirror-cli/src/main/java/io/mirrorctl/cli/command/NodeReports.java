@@ -85,8 +85,10 @@ final class NodeReports {
     if (on.unresolvedBlocks() > 0) {
       report.text(
           "Unresolved",
-          "%s matched on no disk; mirrorctl check %s shows what is left"
-              .formatted(blocks(on.unresolvedBlocks(), ""), array.name()));
+          "%s a block matched on no disk; mirrorctl check %s shows what is left"
+              .formatted(
+                  on.unresolvedBlocks() == 1 ? "once" : on.unresolvedBlocks() + " times",
+                  array.name()));
     }
   }
 
@@ -105,8 +107,8 @@ final class NodeReports {
     return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
   }
 
-  private static String blocks(long count, String kind) {
-    return "%d %s%s".formatted(count, kind, count == 1 ? "block" : "blocks");
+  private static String wrongBlocks(long count) {
+    return "%d wrong %s".formatted(count, count == 1 ? "block" : "blocks");
   }
 
   /** Which node has which slot, as in {@code 0 n1, 1 n2}. */
@@ -180,7 +182,7 @@ final class NodeReports {
   private static String stateOf(ArrayDetail.Member member) {
     return member.state()
         + (member.badBytes() > 0 ? ", " + ByteSize.text(member.badBytes()) + " bad" : "")
-        + (member.wrongBlocks() > 0 ? ", " + blocks(member.wrongBlocks(), "wrong ") : "")
+        + (member.wrongBlocks() > 0 ? ", " + wrongBlocks(member.wrongBlocks()) : "")
         + (member.writeMostly() ? ", write-mostly" : "")
         + member.cause().map(cause -> ": " + cause).orElse("");
   }

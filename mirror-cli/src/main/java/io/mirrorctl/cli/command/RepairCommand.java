@@ -35,7 +35,19 @@ final class RepairCommand extends NodeSubcommand {
     try (var breakOff = new BreakOff(node(), name)) {
       ScrubResult result = Waiting.scrub(console, node(), request);
       console.print(ScrubReports.of(console, name, result));
+      request
+          .from()
+          .filter(disk -> wasProvedWrong(disk, result))
+          .ifPresent(disk ->
+              console.note(
+                  "--from has copied data of %s that checksums proved wrong; compare the files there with a backup",
+                  disk));
       return breakOff.ends(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
     }
+  }
+
+  private static boolean wasProvedWrong(String disk, ScrubResult result) {
+    return result.mismatches().stream()
+        .anyMatch(range -> range.wrong().contains(disk) && !range.matchesNowhere());
   }
 }

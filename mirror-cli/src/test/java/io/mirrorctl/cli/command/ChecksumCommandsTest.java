@@ -127,6 +127,16 @@ class ChecksumCommandsTest {
   }
 
   @Test
+  void aRepairFromTheWrongDiskSaysSo() throws IOException {
+    covered();
+    spoil(a, 1, "rot");
+    assertThat(done("repair", "m", "--from", b).err()).doesNotContain("proved wrong");
+    spoil(a, 1, "rot");
+
+    assertThat(done("repair", "m", "--from", a).err()).contains(a + " that checksums proved wrong");
+  }
+
+  @Test
   void equalDisksThatMatchNoChecksumFailACheck() throws IOException {
     covered();
     spoil(a, 1, "same");
