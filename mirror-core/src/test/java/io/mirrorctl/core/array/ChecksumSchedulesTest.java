@@ -36,6 +36,7 @@ import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.FutureTask;
@@ -231,6 +232,38 @@ class ChecksumSchedulesTest {
       array.clearIdleBits();
       assertTrueOnDisks(disks);
       assertNoneIsCalledWrong(array);
+    }
+  }
+
+  /** The disks hold the old block, and clients are shown the new one. */
+  @Test
+  void aCutOffAtomicWriteThatAReadOnlyArrayShowsIsNotWrong() throws IOException {
+    List<DiskImage> cutOff = new ArrayList<>();
+    try (MirrorArray array = assemble(disks)) {
+      array.redo().create(false, BLOCK_BYTES);
+      array.clearIdleBits();
+      var _ =
+          once(
+              hook -> disks.forEach(disk -> disk.hook(hook)),
+              operation -> operation.changes(SectorRange.coveringBytes(DATA, BLOCK_BYTES)),
+              () -> disks.forEach(disk -> cutOff.add(DiskImage.of(disk))));
+      array.device().writeAtomically(0, ByteBuffer.wrap(content(1)));
+    }
+    for (boolean readOnly : new boolean[] {true, false}) {
+      List<SimDisk> left =
+          List.of(
+              cutOff.get(0).disk("disk0", ChecksumBench.DISK_BYTES),
+              cutOff.get(1).disk("disk1", ChecksumBench.DISK_BYTES));
+      ArrayOptions options = ArrayOptions.DEFAULT.withForce(true).withReadOnly(readOnly);
+      try (MirrorArray array =
+          MirrorArray.assemble(
+              "left", left, options, ClusterPort.singleNode(), CrashBench.env(Runnable::run))) {
+        assertThat(array.checksums().status()).isPresent();
+        assertThat(read(array, 0)).isEqualTo(content(1));
+        assertNoneWasCounted(array);
+      }
+      assertThat(firstBlock(left.getFirst())).isEqualTo(content(readOnly ? 0 : 1));
+      assertTrueOnDisks(left);
     }
   }
 

@@ -33,6 +33,8 @@ final class CrashRun {
   private static final long DISK_BYTES = (1 << 20) + (1 << 20) + (64 << 10);
   private static final int CHUNK = 4096;
   private static final int CLIENTS = 4;
+  private static final long CHECKSUM_BYTES = 256 << 10;
+  private static final int VALUES_PER_PAGE = 6;
 
   /** Sectors around a border between read units, where all clients work. */
   private static final int FIRST = 2048 - 48;
@@ -64,6 +66,7 @@ final class CrashRun {
   private volatile Optional<PutBack> older = Optional.empty();
 
   private volatile boolean stopping;
+  private boolean hasChecksums;
 
   private record PutBack(int disk, SimDisk.Snapshot snapshot) {}
 
@@ -89,6 +92,12 @@ final class CrashRun {
     this.oracle = new SectorOracle((int) ((DISK_BYTES - (1 << 20)) / 512));
   }
 
+  /** The array gets checksums as it starts, and clients also write and read whole blocks. */
+  CrashRun withChecksums() {
+    hasChecksums = true;
+    return this;
+  }
+
   /** Throws an error that names the seed unless everything held. */
   void run() {
     try {
@@ -96,6 +105,7 @@ final class CrashRun {
       if (kind != BitmapKind.NONE) {
         BitmapCoverage.check(disks);
       }
+      ChecksumBench.assertTrueOnDisks(inSync());
       if (older.isPresent()) {
         putBack(older.get());
       }
@@ -115,7 +125,7 @@ final class CrashRun {
   private void live() throws Exception {
     int members = 2 + random.nextInt(2);
     for (int i = 0; i < members; i++) {
-      disks.add(new SimDisk("disk" + i, DISK_BYTES));
+      disks.add(new SimDisk("disk" + i, DISK_BYTES + (hasChecksums ? CHECKSUM_BYTES : 0)));
     }
     ArrayCreation.plan(
             new ArrayCreation.Request(
@@ -127,7 +137,7 @@ final class CrashRun {
                 2,
                 kind == BitmapKind.CLUSTERED ? "c" : "",
                 kind == BitmapKind.NONE ? 0 : CHUNK,
-                0,
+                hasChecksums ? oracle.sectors() : 0,
                 true,
                 false,
                 false),
@@ -155,6 +165,10 @@ final class CrashRun {
       death.join();
       return;
     }
+    if (hasChecksums && !early) {
+      mirror.array().checksums().turnOn(Checksums.Verify.ALL, VALUES_PER_PAGE);
+      ArrayRig.awaitInSync(mirror);
+    }
     if (!early) {
       operationsLeft.set(1 + random.nextInt(400));
     }
@@ -174,6 +188,7 @@ final class CrashRun {
     } catch (IOException e) {
       // the disks are dead
     }
+    ChecksumBench.assertNoneWasCounted(mirror.array());
     if (broken.get() != null) {
       throw new AssertionError(broken.get());
     }
@@ -221,6 +236,10 @@ final class CrashRun {
 
   private void client(LocalMirror mirror, int number, Random random) throws IOException {
     while (!stopping) {
+      if (hasChecksums && random.nextBoolean()) {
+        useBlock(mirror, number, random);
+        continue;
+      }
       // a stripe has one sector of each client: neighbours in a chunk are others'
       int first = FIRST + random.nextInt(COUNT / CLIENTS) * CLIENTS;
       switch (random.nextInt(12)) {
@@ -239,6 +258,21 @@ final class CrashRun {
         }
         default -> change(mirror, first + number, false, random);
       }
+    }
+  }
+
+  /** Writes one of its own at the array's start, or reads anybody's. */
+  private void useBlock(LocalMirror mirror, int client, Random random) throws IOException {
+    boolean writes = random.nextBoolean();
+    int first = 8 * (random.nextInt(3) * CLIENTS + (writes ? client : random.nextInt(CLIENTS)));
+    if (writes) {
+      device(mirror, random).write(first * 512L, oracle.issue(first, 8, false), WriteOption.NONE);
+      oracle.acknowledge(first, 8, false);
+    } else {
+      int[] least = oracle.beforeRead(first, 8);
+      ByteBuffer data = ByteBuffer.allocate(8 * 512);
+      device(mirror, random).read(first * 512L, data);
+      oracle.sawAll(first, data.array(), least);
     }
   }
 
@@ -276,6 +310,9 @@ final class CrashRun {
       String disk = "disk" + random.nextInt(disks.size());
       if (what == 0 || calm) {
         mirror.array().clearIdleBits();
+        if (hasChecksums) {
+          ChecksumBench.store(mirror.array());
+        }
       } else {
         failOrReadd(mirror, disk);
       }
@@ -376,8 +413,14 @@ final class CrashRun {
           .as("byte that reads differently after resync, in sector of 512")
           .isEqualTo(-1);
       assertThat(mirror.array().status().degraded()).isFalse();
+      if (hasChecksums) {
+        assertThat(ChecksumRig.scrub(mirror, new Scrubbing.Correction.Off()).mismatches())
+            .isEmpty();
+        ChecksumBench.assertNoneWasCounted(mirror.array());
+      }
     }
     List<SimDisk> closed = ArrayRig.reopen(disks);
+    ChecksumBench.assertTrueOnDisks(closed);
     byte[] first = ArrayRig.data(closed.getFirst());
     for (SimDisk disk : closed) {
       assertThat(Arrays.mismatch(first, ArrayRig.data(disk)))

@@ -43,6 +43,18 @@ class CrashTest {
     runAll(Seeds.of(150), end);
   }
 
+  /** I13 and I14, beside clients' threads. */
+  @Tag("seeds")
+  @ParameterizedTest
+  @EnumSource
+  void noGoodDataAreCalledWrongBeforeOrAfterACrash(CrashRun.End end) {
+    Seeds.of(16)
+        .forEach(seed ->
+            new CrashRun(seed, end, BitmapKind.INTERNAL, UnaryOperator.identity())
+                .withChecksums()
+                .run());
+  }
+
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource

@@ -269,6 +269,18 @@ class SimDiskTest {
     same(read(disk.reopen(), 0, 1024), concat(new byte[512], filled(7, 512)));
   }
 
+  @Test
+  void aMisreadSectorIsWrongOnlyForReadsAndUntilItIsWritten() throws Exception {
+    disk.misread(0, concat(new byte[512], filled(7, 512)));
+    same(read(disk, 0, 1024), concat(new byte[512], filled(7, 512)));
+    same(disk.peek(0, 1024), new byte[1024]);
+    assertThat(disk.misreads()).isTrue();
+
+    disk.write(512, ByteBuffer.wrap(filled(8, 512)), WriteOption.NONE);
+    same(read(disk, 512, 512), filled(8, 512));
+    assertThat(disk.misreads()).isFalse();
+  }
+
   private static byte[] concat(byte[] first, byte[] second) {
     byte[] both = Arrays.copyOf(first, first.length + second.length);
     System.arraycopy(second, 0, both, first.length, second.length);
