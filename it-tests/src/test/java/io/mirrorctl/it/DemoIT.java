@@ -78,7 +78,7 @@ class DemoIT {
 
   @Test
   void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
-    var run = demo("--checksums", "--size", "32M", "--json").run();
+    var run = demo("--checksums", "--json").run();
 
     assertThat(inOneLine(run.err()))
         .contains(

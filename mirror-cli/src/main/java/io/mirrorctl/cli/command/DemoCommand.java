@@ -57,9 +57,8 @@ final class DemoCommand extends Subcommand {
   @Option(
       names = "--size",
       paramLabel = "SIZE",
-      defaultValue = "128M",
-      description = "Use at most so much of it (default: ${DEFAULT-VALUE}).")
-  private ByteSize size;
+      description = "Use at most so much of it (default: 128M, with --checksums 32M).")
+  private Optional<ByteSize> most;
 
   @Option(
       names = "--keep",
@@ -70,6 +69,7 @@ final class DemoCommand extends Subcommand {
 
   @Override
   ExitCode run(Console console) throws IOException, InterruptedException {
+    ByteSize size = most.orElseGet(() -> new ByteSize(checksums ? 32 << 20 : 128 << 20));
     if (size.bytes() < 1) {
       throw usage("--size %s: there has to be something to copy", size);
     }
