@@ -13,6 +13,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
@@ -81,11 +82,22 @@ public final class ChecksumOracle {
 
   /** Throws an error that names the block and the disk unless the invariant holds. */
   public void check(List<SimDisk> inSync) {
+    check(inSync, (_, _) -> false);
+  }
+
+  /**
+   * The same where members have bad-block logs.
+   *
+   * @param isLogged whether a disk says that it does not hold all of a block
+   */
+  public void check(List<SimDisk> inSync, BiPredicate<SimDisk, Integer> isLogged) {
     int[] values = values(inSync);
     for (SimDisk disk : inSync) {
       long data = dataStart(disk);
       for (int block = 0; block < values.length; block++) {
-        if (values[block] != 0 && values[block] != read(disk, data + (long) block * BLOCK).value) {
+        if (values[block] != 0
+            && values[block] != read(disk, data + (long) block * BLOCK).value
+            && !isLogged.test(disk, block)) {
           throw new AssertionError(
               "I13: among %s a checksum counts for block %d, and %s holds other data"
                   .formatted(inSync, block, disk));

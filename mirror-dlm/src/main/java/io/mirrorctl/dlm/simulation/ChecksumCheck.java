@@ -70,10 +70,16 @@ final class ChecksumCheck {
   /** These sectors of the disk may have changed. */
   void changed(SharedDisk disk, SectorRange range) {
     oracle.changed(disk.storage(), range);
-    oracle.check(members());
+    oracle.check(members(), this::isLogged);
     if (inSync().contains(disk) && !disk.hasFailed()) {
-      oracle.check(List.of(disk.storage()));
+      oracle.check(List.of(disk.storage()), this::isLogged);
     }
+  }
+
+  private boolean isLogged(SimDisk storage, int block) {
+    SharedDisk disk = inSync().get(members().indexOf(storage));
+    SectorRange all = SectorRange.ofLength(8L * block, 8);
+    return !world.bitmaps().held(disk, (int) all.start(), (int) all.end()).equals(List.of(all));
   }
 
   /** The power has gone: anything may have changed. */

@@ -126,6 +126,29 @@ public record Profile(
           .at(Moment.REQUEST, Moment.COPYING)
           .with(new Load(Where.TOGETHER, 10, 300, 8_000, 2));
 
+  /** An array with checksums: nodes die or leave, disks are replaced, the power fails. */
+  private static final Profile CHECKSUMS =
+      MEMBERS
+          .named("checksums")
+          .with(
+              ImmutableList.of(
+                  MEND,
+                  MEND,
+                  MEND,
+                  WRONG_PAGE,
+                  KILL,
+                  KILL,
+                  STOP_ARRAY,
+                  LEAVE,
+                  POWER_CUT,
+                  FAIL_MEMBER,
+                  ADD,
+                  REPLACE))
+          .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
+          .with(new Load(Where.APART, 10, 700, 40_000, 2))
+          .copyingAtLeast(1 << 20)
+          .goingOn(2000);
+
   /** In which each request has a thread. */
   private static final ImmutableList<Profile> BY_THREADS =
       ImmutableList.of(
@@ -302,27 +325,24 @@ public record Profile(
               .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
               .with(new Load(Where.TOGETHER, 3, 60_000, 40_000, 2))
               .goingOn(5000),
-          // an array with checksums: nodes die or leave, disks are replaced, the power fails
-          MEMBERS
-              .named("checksums")
+          CHECKSUMS,
+          // the same, while disks fail, and nodes are paused or lose their sessions
+          CHECKSUMS
+              .named("checksums-errors")
               .with(
                   ImmutableList.of(
                       MEND,
                       MEND,
                       MEND,
-                      WRONG_PAGE,
+                      BAD_SECTORS,
+                      BAD_EVERYWHERE,
+                      LOST_DISK,
+                      LOST_PATH,
+                      HANGING_DISK,
+                      PAUSE,
+                      EXPIRE,
                       KILL,
-                      KILL,
-                      STOP_ARRAY,
-                      LEAVE,
-                      POWER_CUT,
-                      FAIL_MEMBER,
-                      ADD,
-                      REPLACE))
-              .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
-              .with(new Load(Where.APART, 10, 700, 40_000, 2))
-              .copyingAtLeast(1 << 20)
-              .goingOn(2000),
+                      POWER_CUT)),
           // no member fails: what was read after a power cut may be on that one alone
           MEMBERS
               .named("coherent-power")
