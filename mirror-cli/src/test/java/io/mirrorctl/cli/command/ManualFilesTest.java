@@ -125,15 +125,19 @@ class ManualFilesTest {
     Files.writeString(directory.resolve("myid"), "2\n");
     var config = new QuorumPeerConfig();
     var before = (Properties) System.getProperties().clone();
+    String admin = "zookeeper.admin.enableServer";
     try {
+      System.clearProperty(admin); // an embedded server of an earlier test has set it
       config.parseProperties(lines);
 
       // it makes a system property of each key that it does not know itself
       assertThat(System.getProperties().keySet())
-          .filteredOn(key -> !before.containsKey(key) && !key.toString().contains(".server."))
-          .containsExactly("zookeeper.admin.enableServer");
+          .filteredOn(key -> key.equals(admin) || !before.containsKey(key))
+          .filteredOn(key -> !key.toString().contains(".server."))
+          .containsExactly(admin);
     } finally {
       System.getProperties().keySet().retainAll(before.keySet());
+      System.getProperties().putAll(before);
     }
 
     assertThat(config.getQuorumVerifier().getVotingMembers()).containsOnlyKeys(1L, 2L, 3L);
