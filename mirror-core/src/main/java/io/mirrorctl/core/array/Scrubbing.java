@@ -179,7 +179,8 @@ public final class Scrubbing {
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
     BlockValues expected = kept == null ? BlockValues.EMPTY : kept.lookup().expected(range);
-    try (Copies copies = Copies.read(parts, repair, range, !expected.contradictsZeroes())) {
+    try (MemberImages copies =
+        MemberImages.read(parts, repair, range, !expected.contradictsZeroes())) {
       BlockValues common = kept == null ? BlockValues.EMPTY : copies.common();
       Verifier.Judgement judgement =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
@@ -207,7 +208,7 @@ public final class Scrubbing {
    *
    * @param wrong by block, the members that do not match
    */
-  private List<Mismatch> compare(Copies copies, SortedMap<Long, List<Leg>> wrong) {
+  private List<Mismatch> compare(MemberImages copies, SortedMap<Long, List<Leg>> wrong) {
     List<Mismatch> found = new ArrayList<>();
     if (wrong.isEmpty() && copies.areEqual()) {
       return found;

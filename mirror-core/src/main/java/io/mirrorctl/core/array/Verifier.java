@@ -53,7 +53,7 @@ final class Verifier {
   record Judgement(BlockValues values, SortedMap<Long, List<Leg>> wrong) {}
 
   /** Judges by the values that count. */
-  Judgement judge(Copies copies) throws IOException {
+  Judgement judge(MemberImages copies) throws IOException {
     BlockValues values = lookup.proven(copies.range(), false);
     if (parts.cluster().isShared() && !copies.contradicting(values).isEmpty()) {
       values = lookup.proven(copies.range(), true);
@@ -63,13 +63,13 @@ final class Verifier {
 
   /** Judges and mends a range of at most a read unit. */
   void mend(SectorRange range) throws IOException {
-    try (Copies copies = Copies.read(parts, repair, range, false)) {
+    try (MemberImages copies = MemberImages.read(parts, repair, range, false)) {
       mend(copies, judge(copies));
     }
   }
 
   /** Gives wrong members the right data, in their images and, unless read-only, on their disks. */
-  void mend(Copies copies, Judgement judgement) throws IOException {
+  void mend(MemberImages copies, Judgement judgement) throws IOException {
     LongPredicate isUnresolved = block -> right(copies, judgement, block).isEmpty();
     for (SectorRange run : runs(judgement, isUnresolved.and(copies::areEqualAt))) {
       wrongData.unresolved(run, false);
@@ -94,7 +94,7 @@ final class Verifier {
     }
   }
 
-  private static Optional<Leg> right(Copies copies, Judgement judgement, long block) {
+  private static Optional<Leg> right(MemberImages copies, Judgement judgement, long block) {
     List<Leg> wrong = judgement.wrong().getOrDefault(block, List.of());
     return copies.images().keySet().stream().filter(leg -> !wrong.contains(leg)).findFirst();
   }
@@ -155,7 +155,7 @@ final class Verifier {
    */
   void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
     for (SectorRange part : parts.members().current().alike(BadBlockLog.of(blocks))) {
-      try (Copies copies = Copies.read(parts, repair, part, false)) {
+      try (MemberImages copies = MemberImages.read(parts, repair, part, false)) {
         Judgement judgement = judge(copies);
         mend(copies, judgement);
         long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
@@ -169,7 +169,7 @@ final class Verifier {
   }
 
   /** The images are mended: they differ only where no member matches. */
-  private static void hand(Copies copies, long block, long offset, ByteBuffer into)
+  private static void hand(MemberImages copies, long block, long offset, ByteBuffer into)
       throws DeviceException {
     long start = block * BLOCK_BYTES;
     if (!copies.areEqualAt(block)) {

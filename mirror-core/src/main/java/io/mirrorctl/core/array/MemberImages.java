@@ -20,13 +20,13 @@ import java.util.TreeMap;
  *
  * <p>Threading: one thread.
  */
-final class Copies implements AutoCloseable {
+final class MemberImages implements AutoCloseable {
   private final ArrayParts parts;
   private final SectorRange range;
   private final Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
   private boolean isHole;
 
-  private Copies(ArrayParts parts, SectorRange range) {
+  private MemberImages(ArrayParts parts, SectorRange range) {
     this.parts = parts;
     this.range = range;
   }
@@ -37,9 +37,10 @@ final class Copies implements AutoCloseable {
    *
    * @param skipsHole whether there are to be no images if it is a hole on all of them
    */
-  static Copies read(ArrayParts parts, ReadRepair repair, SectorRange range, boolean skipsHole)
+  static MemberImages read(
+      ArrayParts parts, ReadRepair repair, SectorRange range, boolean skipsHole)
       throws IOException {
-    var copies = new Copies(parts, range);
+    var copies = new MemberImages(parts, range);
     boolean read = false;
     try {
       for (Legs.Failure failure : copies.readAll(skipsHole)) {
