@@ -141,9 +141,7 @@ final class ChecksumRequests {
 
   private void correct(KeptChecksums kept, long offset, ByteBuffer data, boolean rangeHeld)
       throws IOException {
-    long start = offset / BLOCK_BYTES * BLOCK_BYTES;
-    long end = Math.ceilDiv(offset + data.remaining(), BLOCK_BYTES) * BLOCK_BYTES;
-    SectorRange blocks = SectorRange.coveringBytes(start, end - start);
+    SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : parts.ranges().acquire(blocks)) {
       if (checksums.kept().equals(Optional.of(kept))) { // else they were turned off meanwhile
         kept.verifier().correct(blocks, offset, data);

@@ -28,7 +28,7 @@ record KeptChecksums(
       MirrorArray array,
       UUID uuid,
       WrongData wrongData) {
-    var table = new ChecksumTable(area, Long.getLong("mirrorctl.checksum-memory", BUDGET_BYTES));
+    var table = new ChecksumTable(area, BUDGET_BYTES);
     var storage =
         new ChecksumStorage(parts, leg -> array.look(leg, ExpectedDisks.Look.BRIEF), uuid, area);
     var pages = new ReentrantReadWriteLock();
