@@ -79,6 +79,18 @@ public final class ArrayRig {
       List<SimDisk> writeMostly,
       SimDisk... spares)
       throws IOException {
+    createArray(Env.system(), kind, chunkBytes, assumeClean, members, writeMostly, spares);
+  }
+
+  static void createArray(
+      Env env,
+      BitmapKind kind,
+      long chunkBytes,
+      boolean assumeClean,
+      List<SimDisk> members,
+      List<SimDisk> writeMostly,
+      SimDisk... spares)
+      throws IOException {
     ArrayCreation.plan(
             new ArrayCreation.Request(
                 "any:test",
@@ -93,7 +105,7 @@ public final class ArrayRig {
                 assumeClean,
                 false,
                 false),
-            Env.system())
+            env)
         .write();
   }
 

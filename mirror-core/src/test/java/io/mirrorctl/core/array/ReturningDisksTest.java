@@ -137,7 +137,7 @@ class ReturningDisksTest {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.array().members().fail("disk1");
-      exchange(disks.get(1), contents(SharedRig.clustered(2).get(1)));
+      exchange(disks.get(1), contents(ArrayRig.newDisks(BitmapKind.CLUSTERED, 2).get(1)));
       for (TestNode node : List.of(one, two)) {
         assertLeftAlone(disks.get(1), "a member of md array", () -> node.reAdd(1));
       }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -27,9 +28,13 @@ final class SharedRig {
 
   private SharedRig() {}
 
+  /** With the same UUIDs in each run, because they say which member is read where. */
   static List<SimDisk> clustered(int count) throws IOException {
     List<SimDisk> disks = ArrayRig.disks(count);
-    ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
+    Env system = Env.system();
+    var seeded =
+        new Env(system.ticker(), system.wallClock(), Env.seeded(1), system.io(), system.timer());
+    ArrayRig.createArray(seeded, BitmapKind.CLUSTERED, ArrayRig.CHUNK, true, disks, List.of());
     return disks;
   }
 
