@@ -18,6 +18,7 @@
   <modules>
     <module>mirror-core</module>
     <module>mirror-dlm</module>
+    <module>mirror-protocols</module>
     <module>mirror-node</module>
     <module>mirror-cli</module>
     <module>it-tests</module>
@@ -94,6 +95,18 @@
         <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-dlm</artifactId>
         <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-protocols</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-protocols</artifactId>
+        <version>${project.version}</version>
+        <type>test-jar</type>
+        <scope>test</scope>
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>
@@ -410,7 +423,7 @@
 
   <profiles>
     <profile>
-      <!-- looks for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-core,mirror-dlm,mirror-node,mirror-cli
+      <!-- looks for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-cli -am
            '-Dtest=*FuzzTest' -Dsurefire.failIfNoSpecifiedTests=false -Dfuzz.seconds=90 -->
       <id>fuzz</id>
       <properties>

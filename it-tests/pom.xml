@@ -60,6 +60,12 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-protocols</artifactId>
+      <type>test-jar</type>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-node</artifactId>
       <type>test-jar</type>
       <scope>test</scope>

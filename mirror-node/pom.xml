@@ -20,6 +20,10 @@
       <artifactId>mirror-dlm</artifactId>
     </dependency>
     <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-protocols</artifactId>
+    </dependency>
+    <dependency>
       <groupId>tools.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
     </dependency>
@@ -30,10 +34,6 @@
     <dependency>
       <groupId>io.prometheus</groupId>
       <artifactId>prometheus-metrics-exposition-textformats</artifactId>
-    </dependency>
-    <dependency>
-      <groupId>com.github.marianobarrios</groupId>
-      <artifactId>tls-channel</artifactId>
     </dependency>
     <dependency>
       <groupId>com.tngtech.archunit</groupId>
@@ -74,6 +74,12 @@
         <dependency>
           <groupId>io.mirrorctl</groupId>
           <artifactId>mirror-core</artifactId>
+          <type>test-jar</type>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>io.mirrorctl</groupId>
+          <artifactId>mirror-protocols</artifactId>
           <type>test-jar</type>
           <scope>test</scope>
         </dependency>

@@ -20,7 +20,8 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("proof")
 class JavaPageIT {
-  private static final List<String> MODULES = List.of("mirror-core", "mirror-dlm", "mirror-node");
+  private static final List<String> MODULES =
+      List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node");
 
   @TempDir Path directory;
 

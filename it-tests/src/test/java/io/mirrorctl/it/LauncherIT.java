@@ -32,7 +32,8 @@ class LauncherIT {
   @BeforeEach
   void makeACheckout() throws IOException {
     checkout = directory.resolve("checkout");
-    for (String module : List.of("mirror-core", "mirror-dlm", "mirror-node", "mirror-cli")) {
+    for (String module :
+        List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli")) {
       Files.createDirectories(checkout.resolve(module).resolve("src/main/java"));
       Files.writeString(checkout.resolve(module).resolve("pom.xml"), "<project/>");
     }

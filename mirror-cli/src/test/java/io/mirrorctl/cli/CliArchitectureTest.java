@@ -9,9 +9,9 @@ import io.mirrorctl.architecture.CliRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.nbd.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import java.util.List;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -37,8 +37,9 @@ class CliArchitectureTest {
   @Test
   void noTwoClassesShareASimpleName() {
     var byName =
-        Stream.of(BlockDevice.class, LockMode.class, MirrorNode.class, Main.class)
-            .flatMap(any -> Rule.moduleOf(any).stream())
+        Rule.moduleOf(
+                BlockDevice.class, LockMode.class, NbdServer.class, MirrorNode.class, Main.class)
+            .stream()
             .filter(JavaClass::isTopLevelClass)
             .filter(type -> !type.isAnnotatedWith(Deprecated.class))
             .filter(type -> !type.getSimpleName().equals("package-info"))

@@ -27,7 +27,7 @@ public final class NodeRules {
   private NodeRules() {}
 
   /**
-   * The rules of mirror-node.
+   * The rules of mirror-node and mirror-protocols.
    *
    * @param root package above {@code node} and those of the servers
    */

@@ -4,7 +4,7 @@ import com.tngtech.archunit.core.domain.JavaClasses;
 import com.tngtech.archunit.core.importer.ClassFileImporter;
 import com.tngtech.archunit.core.importer.Location;
 import com.tngtech.archunit.lang.ArchRule;
-import java.util.Set;
+import java.util.stream.Stream;
 
 /**
  * A rule about who may use what.
@@ -14,10 +14,13 @@ import java.util.Set;
  */
 public record Rule(String name, ArchRule rule) {
 
-  /** Every class of the module (its jar, or its directory of classes) that a class comes from. */
-  public static JavaClasses moduleOf(Class<?> anyClass) {
-    var source = anyClass.getProtectionDomain().getCodeSource().getLocation();
-    return new ClassFileImporter().importLocations(Set.of(Location.of(source)));
+  /** Every class of the modules (jars, or directories of classes) that these classes come from. */
+  public static JavaClasses moduleOf(Class<?>... anyClasses) {
+    return new ClassFileImporter()
+        .importLocations(
+            Stream.of(anyClasses)
+                .map(any -> Location.of(any.getProtectionDomain().getCodeSource().getLocation()))
+                .toList());
   }
 
   /** Throws an {@link AssertionError} that names every break. */

@@ -66,7 +66,8 @@ public record PlantedBug(String name, String what, List<Patch> patches, Optional
     String module =
         switch (top) {
           case "core", "dlm" -> "mirror-" + top;
-          default -> "mirror-node";
+          case "node" -> "mirror-node";
+          default -> "mirror-protocols";
         };
     Path path = Path.of("..", module, "src/main/java/io/mirrorctl", file + ".java");
     String source = Files.readString(path);

@@ -3,6 +3,7 @@ package io.mirrorctl.node;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.architecture.NodeRules;
 import io.mirrorctl.architecture.Rule;
+import io.mirrorctl.nbd.NbdServer;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -10,7 +11,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 @Tag("proof")
 class NodeArchitectureTest {
-  private static final JavaClasses MODULE = Rule.moduleOf(MirrorNode.class);
+  private static final JavaClasses MODULE = Rule.moduleOf(MirrorNode.class, NbdServer.class);
 
   static List<Rule> rules() {
     return NodeRules.under("io.mirrorctl");

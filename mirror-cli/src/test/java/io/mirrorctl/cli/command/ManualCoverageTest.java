@@ -65,7 +65,8 @@ class ManualCoverageTest {
 
   private static List<Words> askedForByTests() throws IOException {
     var asked = new ArrayList<Words>();
-    for (String module : List.of("mirror-dlm", "mirror-node", "mirror-cli", "it-tests")) {
+    for (String module :
+        List.of("mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli", "it-tests")) {
       try (Stream<Path> files = Files.walk(Path.of("..", module, "src/test/java"))) {
         for (Path file : files.filter(Files::isRegularFile).toList()) {
           CALL.matcher(Files.readString(file))

@@ -38,7 +38,8 @@ class MonitoringPageTest {
   /** All sources, each text in one piece however many lines it takes. */
   private static String program() throws IOException {
     var text = new StringBuilder();
-    for (String module : List.of("mirror-core", "mirror-dlm", "mirror-node", "mirror-cli")) {
+    for (String module :
+        List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli")) {
       try (Stream<Path> files = Files.walk(Path.of("..", module, "src/main/java"))) {
         for (Path file : files.filter(file -> file.toString().endsWith(".java")).toList()) {
           text.append(Files.readString(file));
