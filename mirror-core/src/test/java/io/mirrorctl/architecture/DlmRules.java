@@ -72,12 +72,10 @@ public final class DlmRules {
                 .dependOnClassesThat()
                 .resideInAPackage(dlm + "zookeeper..")),
         new Rule(
-            "in dlm.cluster only Await waits for futures",
+            "dlm.cluster waits for futures only through Await",
             noClasses()
                 .that()
                 .resideInAPackage(dlm + "cluster..")
-                .and()
-                .doNotHaveFullyQualifiedName(dlm + "cluster.Await")
                 .should()
                 .callMethodWhere(
                     DescribedPredicate.describe(

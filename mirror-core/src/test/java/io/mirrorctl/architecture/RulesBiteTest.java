@@ -81,7 +81,7 @@ class RulesBiteTest {
             part("dlm", "message"),
             part("dlm", "cluster")));
     found.put(
-        "in dlm.cluster only Await waits for futures",
+        "dlm.cluster waits for futures only through Await",
         List.of("dlm.cluster.Impatient.result(", "dlm.cluster.Impatient.joined("));
     found.put("nothing of dlm uses its simulation", List.of(part("dlm", "cluster")));
     found.put("packages of dlm do not use each other in a circle", List.of("Slice message"));
@@ -151,7 +151,7 @@ class RulesBiteTest {
     assertThat(details)
         .noneMatch(line -> line.contains("core.block.Virtues"))
         .noneMatch(line -> line.contains(".Content"))
-        .noneMatch(line -> line.contains("dlm.cluster.Await"))
+        .noneMatch(line -> line.contains("dlm.cluster.Patient"))
         .noneMatch(line -> line.contains("zookeeper.ZookeeperPart.watcher"));
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -25,14 +26,11 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
@@ -373,14 +371,9 @@ public final class LockManager implements AutoCloseable {
 
   private <T> T await(CompletableFuture<T> future, String what) throws IOException {
     try {
-      return future.get(PATIENCE.toMillis(), TimeUnit.MILLISECONDS);
+      return Await.within(future, PATIENCE, what);
     } catch (TimeoutException e) {
       throw new IOException("%s was not done within %d s".formatted(what, PATIENCE.toSeconds()), e);
-    } catch (ExecutionException e) {
-      throw new IOException(what + ": " + e.getCause().getMessage(), e.getCause());
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw (IOException) new InterruptedIOException("interrupted: " + what).initCause(e);
     }
   }
 }

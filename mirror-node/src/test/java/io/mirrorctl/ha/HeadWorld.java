@@ -3,6 +3,7 @@ package io.mirrorctl.ha;
 import com.google.common.collect.ImmutableMap;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.MemoryStore;
@@ -267,8 +268,8 @@ final class HeadWorld {
     var _ =
         head.begin(() -> {
           Optional<SharedRecord> record =
-              HeadGates.answer(head.gates.luns().read(name), "looking for the record");
-          return HeadGates.answer(
+              Await.done(head.gates.luns().read(name), "looking for the record");
+          return Await.done(
               head.gates.luns().remove(name, record.orElseThrow().version()),
               "removing the record");
         });
@@ -484,8 +485,7 @@ final class HeadWorld {
           && head.membership.lease().isValid()) {
         boolean slow = !calm && env(head).nextInt(300) == 0;
         Duration takes = Duration.ofMillis(env(head).nextInt(slow ? 9000 : 20));
-        HeadGates.answer(
-            array.write(head.node, head.incarnation(), initiator, number, takes), "writing");
+        Await.done(array.write(head.node, head.incarnation(), initiator, number, takes), "writing");
         writes++;
       }
     } catch (IOException e) {

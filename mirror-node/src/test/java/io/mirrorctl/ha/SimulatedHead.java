@@ -2,6 +2,7 @@ package io.mirrorctl.ha;
 
 import com.google.common.base.Throwables;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -126,14 +127,13 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** The same without the LUN. */
   void join() throws IOException {
-    JoinResult joined =
-        HeadGates.answer(membership.join(Duration.ofSeconds(60)), "joining the cluster");
+    JoinResult joined = Await.done(membership.join(Duration.ofSeconds(60)), "joining the cluster");
     if (!(joined instanceof JoinResult.Joined)) {
       throw new IOException(joined.text());
     }
     cluster = new Lockspace.Node(membership.store(), loop, env, membership.standing());
     JoinOutcome outcome =
-        HeadGates.answer(
+        Await.done(
             Lockspace.join(cluster, "md-" + ARRAY, new LockspaceSettings(8, Map.of()), this),
             "using the array");
     if (!(outcome instanceof JoinOutcome.Joined(Lockspace lockspace))) {
@@ -162,9 +162,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
       for (int slot = 0; slot < all.size(); slot++) {
         if (all.get(slot) instanceof SlotState.NeedsTakeover dead) {
           array.fence(dead.incarnation());
-          var _ =
-              HeadGates.answer(
-                  slots.takenOver(slot, dead.generation(), Set.of()), "freeing a slot");
+          var _ = Await.done(slots.takenOver(slot, dead.generation(), Set.of()), "freeing a slot");
         }
       }
     } catch (IOException e) {

@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.simulation.Simulation;
@@ -172,7 +173,7 @@ final class SimulatedHosts {
       }
       sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // until it has its turn
       isLate = false;
-      HeadGates.answer(array.range(host, head.incarnation()), "waiting for a range");
+      Await.done(array.range(host, head.incarnation()), "waiting for a range");
       try {
         while (!head.membership.lease().isValid()) {
           if (head.isOver()) {
@@ -183,7 +184,7 @@ final class SimulatedHosts {
         ClientLease.check();
         checkRight();
         long version = numbers.applyAsLong(head.state.record());
-        HeadGates.answer(
+        Await.done(
             array
                 .write(head.node, head.incarnation(), -1 - host, version, below(slow ? 9000 : 20))
                 .thenRun(() -> land(host, number)),

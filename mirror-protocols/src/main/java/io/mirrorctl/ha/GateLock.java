@@ -1,5 +1,6 @@
 package io.mirrorctl.ha;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.Grant;
@@ -80,7 +81,7 @@ final class GateLock {
 
   /** Whether other heads let commands in, or wait for that. */
   boolean isShared() throws IOException {
-    LockTable table = HeadGates.answer(lockspace.table(), "who serves " + gate.resource());
+    LockTable table = Await.done(lockspace.table(), "who serves " + gate.resource());
     return table.resources().stream()
         .filter(one -> one.name().equals(gate.resource()))
         .flatMap(one ->
@@ -119,7 +120,7 @@ final class GateLock {
         break;
       }
     }
-    return granted(HeadGates.answer(asked, "giving way at " + gate.resource()).last()).value();
+    return granted(Await.done(asked, "giving way at " + gate.resource()).last()).value();
   }
 
   /**
@@ -143,7 +144,7 @@ final class GateLock {
     if (!done) {
       lock.cancel();
     }
-    LockOutcome outcome = HeadGates.answer(asked, "waiting for " + lock.resource());
+    LockOutcome outcome = Await.done(asked, "waiting for " + lock.resource());
     if (outcome instanceof LockOutcome.Cancelled) {
       return false;
     }
@@ -220,7 +221,7 @@ final class GateLock {
   }
 
   private ValueBlock all(List<Step> steps) throws IOException {
-    RunOutcome outcome = HeadGates.answer(lockspace.run(steps), "changing " + gate.resource());
+    RunOutcome outcome = Await.done(lockspace.run(steps), "changing " + gate.resource());
     return granted(outcome.last()).value();
   }
 
@@ -247,14 +248,14 @@ final class GateLock {
     }
     closed = true;
     LockOutcome last =
-        HeadGates.answer(
+        Await.done(
             gate.convert(LockRequest.to(LockMode.EX).orBusy()), "leaving " + gate.resource());
     var _ =
-        HeadGates.answer(
+        Await.done(
             last instanceof LockOutcome.Granted
                 ? gate.unlock(ValueBlock.ZERO.content())
                 : gate.unlock(),
             "leaving " + gate.resource());
-    var _ = HeadGates.answer(turn.unlock(), "leaving " + turn.resource());
+    var _ = Await.done(turn.unlock(), "leaving " + turn.resource());
   }
 }

@@ -1,6 +1,6 @@
 package io.mirrorctl.ha;
 
-import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
@@ -17,10 +17,8 @@ import java.io.IOException;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
-import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArraySet;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
@@ -68,7 +66,7 @@ public final class HeadGates implements Closeable {
       throws IOException {
     String what = "meeting the nodes that serve iSCSI";
     JoinOutcome outcome =
-        answer(
+        Await.done(
             Lockspace.join(
                 node,
                 LOCKSPACE,
@@ -81,7 +79,7 @@ public final class HeadGates implements Closeable {
         var gates = new HeadGates(node, membership, lockspace);
         membership.onViewChange(gates::viewChanged);
         gates.viewChanged();
-        var _ = answer(gates.luns.watch(gates::lunsChanged), "watching the LUNs");
+        var _ = Await.done(gates.luns.watch(gates::lunsChanged), "watching the LUNs");
         return gates;
       }
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
@@ -144,7 +142,8 @@ public final class HeadGates implements Closeable {
   public void close() throws IOException {
     if (node.standing().end().isEmpty()) {
       LeaveOutcome _ =
-          answer(lockspace.leave(Lockspace.Leaving.CLEAN), "leaving the nodes that serve iSCSI");
+          Await.done(
+              lockspace.leave(Lockspace.Leaving.CLEAN), "leaving the nodes that serve iSCSI");
     }
   }
 
@@ -205,7 +204,7 @@ public final class HeadGates implements Closeable {
    * are taken over.
    */
   boolean isSettled(UUID array) throws IOException {
-    return answer(Tenures.slots(node.store(), "md-" + array), "reading who uses array " + array)
+    return Await.done(Tenures.slots(node.store(), "md-" + array), "reading who uses array " + array)
         .stream()
         .noneMatch(this::isOfTheDead);
   }
@@ -224,19 +223,5 @@ public final class HeadGates implements Closeable {
     return lockspace.view().slots().stream()
         .anyMatch(slot ->
             slot instanceof SlotState.NeedsTakeover dead && dead.incarnation() == incarnation);
-  }
-
-  /**
-   * Waits for what the cluster answers. That comes, or the end of this incarnation does, which
-   * completes everything; an interrupt is kept for later.
-   *
-   * @param what for the message, as in "reading the record"
-   */
-  static <T> T answer(CompletableFuture<T> future, String what) throws IOException {
-    try {
-      return Uninterruptibles.getUninterruptibly(future);
-    } catch (ExecutionException e) {
-      throw new IOException(what + ": " + e.getCause().getMessage(), e.getCause());
-    }
   }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.ha;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.scsi.LunRecord;
@@ -38,7 +39,7 @@ final class KeptRecord {
   /** What is there; empty if it is lost. */
   Optional<LunRecord> read() throws IOException {
     Optional<SharedRecord> found =
-        HeadGates.answer(gates.luns().read(array.toString()), "reading " + this);
+        Await.done(gates.luns().read(array.toString()), "reading " + this);
     stored = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
     if (found.isEmpty()) {
       return Optional.empty();
@@ -102,7 +103,7 @@ final class KeptRecord {
   }
 
   private PutOutcome put(LunRecord next) throws IOException {
-    return HeadGates.answer(
+    return Await.done(
         gates.luns().put(array.toString(), LunRecordCodec.encode(next), stored), "writing " + this);
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.ha;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockTable;
@@ -71,7 +72,7 @@ final class Overdue {
       return;
     }
     Lockspace heads = gates.lockspace();
-    LockTable table = HeadGates.answer(heads.table(), "who keeps " + resource);
+    LockTable table = Await.done(heads.table(), "who keeps " + resource);
     List<Owner> inTheWay =
         table.resources().stream()
             .filter(one -> one.name().equals(resource))
@@ -92,14 +93,14 @@ final class Overdue {
   private void eject(Incarnation victim, String resource) throws IOException {
     String reason = "it has kept %s from other heads for too long".formatted(resource);
     ServiceResult result =
-        HeadGates.answer(
+        Await.done(
             gates.membership().eject(victim, Membership.Vouch.NO, reason), "ejecting " + victim);
     LOG.log(Level.WARNING, "{0} is ejected, as {1}: {2}", victim, reason, result.text());
   }
 
   /** Whether no death is being waited for, and no I/O held. */
   private boolean isAtRest() throws IOException {
-    Diagnostics now = HeadGates.answer(gates.membership().diagnostics(), "who is there");
+    Diagnostics now = Await.done(gates.membership().diagnostics(), "who is there");
     return now.cluster().stage() == Stage.STABLE
         && now.peers().stream().allMatch(peer -> peer.waiting().isEmpty());
   }

@@ -3,6 +3,7 @@ package io.mirrorctl.ha;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -38,7 +39,7 @@ public final class RealMember implements AutoCloseable {
                     ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
                         .<Store>thenApply(store -> store),
                 new MembershipListener() {}));
-    assertThat(HeadGates.answer(membership.join(GiveUp.AFTER), "joining"))
+    assertThat(Await.done(membership.join(GiveUp.AFTER), "joining"))
         .isInstanceOf(JoinResult.Joined.class);
   }
 

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -21,9 +22,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Properties;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 
@@ -250,19 +248,12 @@ public record AttachedArray(
   private void awaitEnd(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {
     String noted = "";
-    while (true) {
-      try {
-        process.onExit().get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
-        return;
-      } catch (TimeoutException e) {
-        Optional<Path> used = find(name).flatMap(AttachedArray::device);
-        String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
-        if (!why.isEmpty() && !why.equals(noted)) {
-          notes.accept("waits, as " + why);
-          noted = why;
-        }
-      } catch (ExecutionException e) {
-        throw new AssertionError(e);
+    while (!Await.ends(process.onExit(), PATIENCE)) {
+      Optional<Path> used = find(name).flatMap(AttachedArray::device);
+      String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
+      if (!why.isEmpty() && !why.equals(noted)) {
+        notes.accept("waits, as " + why);
+        noted = why;
       }
     }
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.block.FencingDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.member.Incarnation;

@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.resync.SyncThread;

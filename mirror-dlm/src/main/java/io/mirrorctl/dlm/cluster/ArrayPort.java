@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 import java.util.Optional;

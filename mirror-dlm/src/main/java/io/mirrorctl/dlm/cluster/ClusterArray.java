@@ -8,6 +8,7 @@ import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.lock.LeaveOutcome;

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Entry;

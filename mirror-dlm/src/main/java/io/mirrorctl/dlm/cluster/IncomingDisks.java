@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.WritesOutException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.LeasedDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;

@@ -5,6 +5,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.member.Abilities;
 import io.mirrorctl.dlm.member.Incarnation;

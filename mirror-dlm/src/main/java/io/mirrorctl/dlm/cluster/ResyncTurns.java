@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.cluster;
 import io.mirrorctl.core.array.ClusterPort.Permit;
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
@@ -218,7 +219,7 @@ final class ResyncTurns {
   }
 
   private void tell(ClusterMessage message) throws IOException {
-    var _ = Await.answers(message, channel.send(message).outcome());
+    var _ = Token.answers(message, channel.send(message).outcome());
   }
 
   /** One turn; used by one thread at a time, and closed when no announcement is under way. */

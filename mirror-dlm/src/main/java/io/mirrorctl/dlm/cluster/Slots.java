@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;

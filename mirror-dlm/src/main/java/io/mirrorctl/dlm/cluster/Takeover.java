@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;

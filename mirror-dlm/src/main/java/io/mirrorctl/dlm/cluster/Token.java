@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ClusterMessage;
@@ -143,7 +144,7 @@ final class Token {
      * @return what the other nodes answer to a Hold
      */
     MemberReport send(ClusterMessage message) throws IOException {
-      return Await.answers(message, transaction.send(message));
+      return answers(message, transaction.send(message));
     }
 
     /**
@@ -156,7 +157,7 @@ final class Token {
       if (Await.done(sent, "asking the other nodes") instanceof Delivery.Refused refused) {
         return Optional.of(refused);
       }
-      var _ = Await.answers(message, sent);
+      var _ = answers(message, sent);
       return Optional.empty();
     }
 
@@ -169,9 +170,7 @@ final class Token {
       } finally {
         lock.unlock();
       }
-      var _ =
-          Await.answers(
-              message, finishing ? transaction.finish(message) : transaction.send(message));
+      var _ = answers(message, finishing ? transaction.finish(message) : transaction.send(message));
     }
 
     @Override
@@ -200,5 +199,24 @@ final class Token {
         }
       }
     }
+  }
+
+  /**
+   * What all other nodes have answered to a message.
+   *
+   * @throws IOException if one has not
+   */
+  static MemberReport answers(ClusterMessage message, CompletableFuture<Delivery> sent)
+      throws IOException {
+    String name = message.getClass().getSimpleName();
+    return switch (Await.done(sent, "telling the other nodes")) {
+      case Delivery.Delivered(var losses) -> losses;
+      case Delivery.Refused(int slot, var reason) ->
+          throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));
+      case Delivery.NotSent(var reason) ->
+          throw new IOException("%s was not sent to the other nodes: %s".formatted(name, reason));
+      case Delivery.Lost(var reason) ->
+          throw new IOException("not all nodes have answered %s: %s".formatted(name, reason));
+    };
   }
 }

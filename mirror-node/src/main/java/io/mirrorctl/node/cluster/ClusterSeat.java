@@ -3,6 +3,7 @@ package io.mirrorctl.node.cluster;
 import static java.util.stream.Collectors.toSet;
 
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
@@ -189,7 +190,7 @@ public final class ClusterSeat implements Closeable {
    */
   public void awaitSilence() throws IOException {
     if (place instanceof Place.In(ClusterNode node, var _)) {
-      Answers.await(node.silent(), LOOK_LIMIT, "the disks' answers");
+      Await.answer(node.silent(), LOOK_LIMIT, "the disks' answers");
     }
   }
 
@@ -322,7 +323,7 @@ public final class ClusterSeat implements Closeable {
       case Place.In(ClusterNode node, Life life) when !life.halted().isDone() ->
           Roster.of(
               config,
-              Answers.await(node.membership().diagnostics(), "the members"),
+              Await.answer(node.membership().diagnostics(), "the members"),
               node.arrays(),
               this::nameOf);
       case Place.In(var _, Life life) -> Roster.without(config, life.halted().join());
@@ -345,7 +346,7 @@ public final class ClusterSeat implements Closeable {
     NodeNumbers known = NodeNames.read(store, LOOK_LIMIT);
     LastSeen seen = Farewell.seen(store, LOOK_LIMIT);
     Set<Integer> there =
-        Answers.await(node.membership().diagnostics(), LOOK_LIMIT, "the members").peers().stream()
+        Await.answer(node.membership().diagnostics(), LOOK_LIMIT, "the members").peers().stream()
             .map(peer -> peer.node().node())
             .collect(toSet());
     return known.names().entrySet().stream()
@@ -371,7 +372,7 @@ public final class ClusterSeat implements Closeable {
               cluster(),
               zookeeper(),
               life.hold(),
-              Answers.await(node.membership().diagnostics(), LOOK_LIMIT, "the members"),
+              Await.answer(node.membership().diagnostics(), LOOK_LIMIT, "the members"),
               this::nameOf);
       case Place.In(var _, Life life) -> out(life.halted().join(), 0, true);
       case Place.Out(String reason, long since) -> out(reason, env.millis() - since, true);
@@ -390,7 +391,7 @@ public final class ClusterSeat implements Closeable {
    * @throws IOException if ZooKeeper does not say, after some seconds at most
    */
   public LockTable locks(ClusterArray array) throws IOException {
-    return Answers.await(
+    return Await.answer(
         array.lockspace().table(), LOOK_LIMIT, "the locks of %s".formatted(array.name()));
   }
 

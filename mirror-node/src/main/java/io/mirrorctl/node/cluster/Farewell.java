@@ -1,6 +1,7 @@
 package io.mirrorctl.node.cluster;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.store.Bytes;
@@ -33,12 +34,12 @@ record Farewell(Store store, int own, InstantSource clock) {
   void died(Incarnation dead) {
     int number = dead.node();
     try {
-      Roll roll = Answers.await(Roll.read(store), LIMIT, WHAT);
+      Roll roll = Await.answer(Roll.read(store), LIMIT, WHAT);
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         keep(seen -> seen.withLost(number, clock.millis()));
         // this writes and then reads, and so does ejected: one of the two sees the other
-        if (Answers.await(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
+        if (Await.answer(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
           var _ = giveUp(number);
         }
       }
@@ -51,7 +52,7 @@ record Farewell(Store store, int own, InstantSource clock) {
   void ejected(Incarnation victim) {
     try {
       var mark = new Op.Create(ejection(victim), Bytes.EMPTY, Op.Life.EPHEMERAL);
-      CommitResult _ = Answers.await(store.commit(List.of(mark)), LIMIT, WHAT); // or it is there
+      CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT); // or it is there
       var _ = giveUp(victim.node());
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "that {0} was ejected is not kept: {1}", victim, e.getMessage());
@@ -83,13 +84,13 @@ record Farewell(Store store, int own, InstantSource clock) {
   private void keep(UnaryOperator<LastSeen> change) throws IOException {
     boolean kept = false;
     while (!kept) {
-      Optional<Entry> entry = Answers.await(store.read(LastSeen.PATH), LIMIT, WHAT);
+      Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
       if (entry.isEmpty()) {
         return; // nobody of this release has claimed a number
       }
       LastSeen seen = change.apply(decode(entry.get()));
       kept =
-          Answers.await(
+          Await.answer(
                   store.commit(
                       List.of(new Op.Put(LastSeen.PATH, seen.encode(), entry.get().version()))),
                   LIMIT,
@@ -100,7 +101,7 @@ record Farewell(Store store, int own, InstantSource clock) {
 
   /** What is kept. */
   static LastSeen seen(Store store, Duration limit) throws IOException {
-    Optional<Entry> entry = Answers.await(store.read(LastSeen.PATH), limit, WHAT);
+    Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), limit, WHAT);
     return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;
   }
 

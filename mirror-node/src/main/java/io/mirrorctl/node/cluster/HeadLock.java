@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -34,7 +35,7 @@ public final class HeadLock {
   /** Takes it if nobody has it. */
   public boolean tryTake() throws IOException {
     return isGranted(
-        Answers.await(
+        Await.answer(
             lock.convert(LockRequest.to(LockMode.EX).orBusy()), "asking who serves iSCSI"));
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.store.SessionLostException;
@@ -169,7 +170,7 @@ final class Incarnations {
       life.joined();
       checkNumber(node);
       ClusterRules.tell(
-          config, Answers.await(node.membership().diagnostics(), "the cluster's rules"), names::of);
+          config, Await.answer(node.membership().diagnostics(), "the cluster's rules"), names::of);
     } catch (IOException e) {
       leaveAtOnce(node);
       throw failed(life, life.halted().isDone() ? new IOException(life.halted().join(), e) : e);

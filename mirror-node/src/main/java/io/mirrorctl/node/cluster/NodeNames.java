@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
 import java.io.IOException;
@@ -60,13 +61,13 @@ final class NodeNames {
 
   /** Reads all. Blocks. */
   static NodeNumbers read(Store from) throws IOException {
-    return read(from, Answers.PATIENCE);
+    return read(from, Await.PATIENCE);
   }
 
   /** The same, waiting for so long. */
   static NodeNumbers read(Store from, Duration limit) throws IOException {
     Optional<Entry> entry =
-        Answers.await(from.read(NodeNumbers.PATH), limit, "the names of the nodes");
+        Await.answer(from.read(NodeNumbers.PATH), limit, "the names of the nodes");
     try {
       return entry.map(Entry::data).map(NodeNumbers::decode).orElse(NodeNumbers.NONE);
     } catch (IllegalArgumentException e) {

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Tenures;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.store.Bytes;
@@ -49,11 +50,11 @@ final class NodeNumberAssignment {
 
   /** Empty if somebody else was faster, or it is not known what became of it. */
   private Optional<Claimed> attempt() throws IOException {
-    Optional<Entry> names = Answers.await(store.read(NodeNumbers.PATH), WHAT);
-    Optional<Entry> times = Answers.await(store.read(LastSeen.PATH), WHAT);
+    Optional<Entry> names = Await.answer(store.read(NodeNumbers.PATH), WHAT);
+    Optional<Entry> times = Await.answer(store.read(LastSeen.PATH), WHAT);
     NodeNumbers known = decoded(names, NodeNumbers::decode, NodeNumbers.NONE);
     LastSeen seen = decoded(times, LastSeen::decode, LastSeen.NONE);
-    Roll roll = Answers.await(Roll.read(store), "who is in the cluster");
+    Roll roll = Await.answer(Roll.read(store), "who is in the cluster");
     Optional<Integer> own = known.numberOf(name);
     int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
     NodeNumbers next = own.isPresent() ? known : known.with(number, name);
@@ -71,7 +72,7 @@ final class NodeNumberAssignment {
       roll.unchanged().ifPresent(ops::add);
     }
     try {
-      return Answers.await(store.commit(ops), WHAT) instanceof CommitResult.Committed
+      return Await.answer(store.commit(ops), WHAT) instanceof CommitResult.Committed
           ? Optional.of(new Claimed(number, next))
           : Optional.empty();
     } catch (IOException e) {
@@ -145,7 +146,7 @@ final class NodeNumberAssignment {
     return new NodeNumberReuse(
         known,
         roll,
-        Answers.await(Tenures.read(store), "the slots of the nodes"),
+        Await.answer(Tenures.read(store), "the slots of the nodes"),
         seen,
         clock.millis());
   }

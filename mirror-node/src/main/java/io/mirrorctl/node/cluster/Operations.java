@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.Membership.Wait;
@@ -41,20 +42,20 @@ public final class Operations {
           .formatted(names.of(number));
     }
     Membership.Vouch vouch = fenced ? Membership.Vouch.FENCED : Membership.Vouch.NO;
-    String said = done(Answers.await(membership.eject(number, vouch, REASON), "ejecting " + named));
+    String said = done(Await.answer(membership.eject(number, vouch, REASON), "ejecting " + named));
     victim.ifPresent(farewell::ejected);
     return said;
   }
 
   private Optional<Incarnation> present(int number) throws IOException {
-    return Answers.await(membership.diagnostics(), "the members").peers().stream()
+    return Await.answer(membership.diagnostics(), "the members").peers().stream()
         .map(peer -> peer.node())
         .filter(node -> node.node() == number)
         .findFirst();
   }
 
   private int number(String named) throws IOException {
-    for (Incarnation member : Answers.await(membership.clusterInfo(), "the members").active()) {
+    for (Incarnation member : Await.answer(membership.clusterInfo(), "the members").active()) {
       if (names.ofMember(member.node()).equals(named)) {
         return member.node();
       }
@@ -73,25 +74,25 @@ public final class Operations {
 
   /** Takes the cluster through a regroup; says what came of it. */
   public String regroup() throws IOException {
-    return done(Answers.await(membership.forceRegroup(REASON), "the regroup"));
+    return done(Await.answer(membership.forceRegroup(REASON), "the regroup"));
   }
 
   /** Reports that this node cannot reach another, by its name or number; says what comes of it. */
   public String reportUnreachable(String named) throws IOException {
-    return done(Answers.await(membership.nodeUnreachable(number(named)), "the report of " + named));
+    return done(Await.answer(membership.nodeUnreachable(number(named)), "the report of " + named));
   }
 
   /** Gives the quorum to a node, by its name or number; says so. */
   public String setQuorumOwner(String named) throws IOException {
     quorum(
-        Answers.await(
+        Await.answer(
             membership.setQuorumOwner(number(named), Wait.FOR_REGROUP), "the quorum's owner"));
     return "node %s owns the quorum of cluster %s".formatted(named, cluster);
   }
 
   /** Gives the quorum up, if this node has it; says so. */
   public String giveUpQuorum() throws IOException {
-    quorum(Answers.await(membership.giveUpQuorum(Wait.FOR_REGROUP), "the quorum's owner"));
+    quorum(Await.answer(membership.giveUpQuorum(Wait.FOR_REGROUP), "the quorum's owner"));
     return "no node owns the quorum of cluster %s any more".formatted(cluster);
   }
 
@@ -103,13 +104,13 @@ public final class Operations {
 
   /** How the nodes agree on the membership. */
   public QuorumReport quorum() throws IOException {
-    return QuorumReport.of(Answers.await(membership.diagnostics(), "the quorum"), names::of);
+    return QuorumReport.of(Await.answer(membership.diagnostics(), "the quorum"), names::of);
   }
 
   /** Changes whether deaths wait for a fence command, for all nodes; says what came of it. */
   public String requireFencing(boolean required) throws IOException {
     ServiceResult result =
-        Answers.await(membership.requireFencing(required), "the rule for fencing");
+        Await.answer(membership.requireFencing(required), "the rule for fencing");
     if (result instanceof ServiceResult.Refused) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -122,7 +123,7 @@ public final class Operations {
   /** Whether deaths wait for a fence command. */
   public FencingReport fencing() throws IOException {
     return FencingReport.of(
-        Answers.await(membership.diagnostics(), "the rule for fencing"), names::of);
+        Await.answer(membership.diagnostics(), "the rule for fencing"), names::of);
   }
 
   private String done(ServiceResult result) throws IOException {

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.google.common.io.Closer;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.ha.HeadGates;
@@ -246,15 +247,11 @@ final class Head implements ClusterSeat.Tenant, Closeable {
     /** Waits so long; true if all is over. */
     private boolean rests(Duration time) {
       try {
-        over.get(time.toMillis(), TimeUnit.MILLISECONDS);
-      } catch (TimeoutException e) {
-        return false;
-      } catch (ExecutionException e) {
-        throw new AssertionError(e);
+        return Await.ends(over, time);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
+        return true;
       }
-      return true;
     }
 
     /** Returns when this node may be the head no more, and nothing of initiators is under way. */

@@ -2,12 +2,12 @@ package io.mirrorctl.node.daemon;
 
 import com.google.common.base.Splitter;
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
-import io.mirrorctl.node.cluster.Answers;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -87,14 +87,14 @@ final class Namesakes {
     SharedRecords records = records(node);
     Incarnation self = node.self();
     if (!told.equals(Optional.of(self))) {
-      var _ = Answers.await(records.watch(this::look), "watching the arrays of other nodes");
+      var _ = Await.answer(records.watch(this::look), "watching the arrays of other nodes");
       node.membership().onViewChange(this::look);
       told = Optional.of(self);
     }
     List<NodeArray> own = shared();
     Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
     for (Incarnation other :
-        Answers.await(node.membership().clusterInfo(), "who is there").active()) {
+        Await.answer(node.membership().clusterInfo(), "who is there").active()) {
       if (!own.isEmpty() && !other.equals(self)) {
         others.put(other, read(records, other));
       }
@@ -110,13 +110,13 @@ final class Namesakes {
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
-    Optional<SharedRecord> before = Answers.await(records.read(name), "the record of arrays");
+    Optional<SharedRecord> before = Await.answer(records.read(name), "the record of arrays");
     if (own.isEmpty() && before.isPresent()) {
-      var _ = Answers.await(records.remove(name, before.get().version()), "the record of arrays");
+      var _ = Await.answer(records.remove(name, before.get().version()), "the record of arrays");
     } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
       OptionalInt version =
           before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
-      var _ = Answers.await(records.put(name, text, version), "the record of arrays");
+      var _ = Await.answer(records.put(name, text, version), "the record of arrays");
     }
   }
 
@@ -124,7 +124,7 @@ final class Namesakes {
   private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
     Map<String, UUID> arrays = new HashMap<>();
     String text =
-        Answers.await(records.read(Integer.toString(of.node())), "the record of arrays")
+        Await.answer(records.read(Integer.toString(of.node())), "the record of arrays")
             .map(SharedRecord::text)
             .orElse("");
     List<String> lines = text.lines().toList();

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.Lock;
@@ -13,7 +14,6 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.node.cluster.Answers;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -159,7 +159,7 @@ final class SharedAttachLock implements AttachLock {
       written = last;
     }
     return claim(
-        Answers.await(written.thenCompose(_ -> lock.read()), "asking who has the array attached")
+        Await.answer(written.thenCompose(_ -> lock.read()), "asking who has the array attached")
             .content());
   }
 

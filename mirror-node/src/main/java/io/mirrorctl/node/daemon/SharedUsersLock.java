@@ -1,13 +1,13 @@
 package io.mirrorctl.node.daemon;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.nbd.WriterLock;
-import io.mirrorctl.node.cluster.Answers;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
@@ -209,7 +209,7 @@ final class SharedUsersLock implements WriterLock {
     return ArrayLocks.of(
             "",
             array.name(),
-            Answers.await(array.table(), FOR_CLUSTER, "who uses the array"),
+            Await.answer(array.table(), FOR_CLUSTER, "who uses the array"),
             names,
             env.wallClock().instant())
         .locks()

@@ -1,10 +1,10 @@
 package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.node.cluster.Answers;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -48,7 +48,7 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
     Optional<ClusterArray> shared = array.shared().filter(ClusterArray::isInUseElsewhere);
     return shared.isEmpty()
         ? Optional.empty()
-        : Answers.await(shared.get().copier(), PATIENCE, "asking which node copies")
+        : Await.answer(shared.get().copier(), PATIENCE, "asking which node copies")
             .filter(copier -> copier.slot() != shared.get().slot())
             .map(copier ->
                 SyncState.elsewhere(array.status(), copier.work(), nameOf(array, copier.slot())));

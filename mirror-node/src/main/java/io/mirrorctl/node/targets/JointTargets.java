@@ -2,6 +2,7 @@ package io.mirrorctl.node.targets;
 
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.HeadGates;
@@ -9,7 +10,6 @@ import io.mirrorctl.ha.link.LinkPeer;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.cluster.Answers;
 import io.mirrorctl.node.targets.HeadComponents.Component;
 import java.io.Closeable;
 import java.io.IOException;
@@ -401,7 +401,7 @@ public final class JointTargets implements Closeable {
   /** Learns what all heads have reported about themselves so far, unless this one is cut off. */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
-      var _ = Answers.await(gates.lockspace().catchUp(), "asking who serves targets");
+      var _ = Await.answer(gates.lockspace().catchUp(), "asking who serves targets");
       meet(store.heads());
     }
   }

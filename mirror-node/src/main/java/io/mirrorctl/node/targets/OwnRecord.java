@@ -1,9 +1,9 @@
 package io.mirrorctl.node.targets;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
-import io.mirrorctl.node.cluster.Answers;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -34,7 +34,7 @@ final class OwnRecord {
   }
 
   Optional<String> read() throws IOException {
-    Optional<SharedRecord> found = Answers.await(kind.read(name), "reading " + what);
+    Optional<SharedRecord> found = Await.answer(kind.read(name), "reading " + what);
     version = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
     known = true;
     return found.map(SharedRecord::text);
@@ -45,7 +45,7 @@ final class OwnRecord {
     learn();
     try {
       version =
-          OptionalInt.of(done(Answers.await(kind.put(name, text, version), "writing " + what)));
+          OptionalInt.of(done(Await.answer(kind.put(name, text, version), "writing " + what)));
       known = true;
     } catch (IllegalArgumentException e) {
       known = true;
@@ -56,7 +56,7 @@ final class OwnRecord {
   void remove() throws IOException {
     learn();
     if (version.isPresent()) {
-      int _ = done(Answers.await(kind.remove(name, version.getAsInt()), "removing " + what));
+      int _ = done(Await.answer(kind.remove(name, version.getAsInt()), "removing " + what));
     }
     version = OptionalInt.empty();
     known = true;

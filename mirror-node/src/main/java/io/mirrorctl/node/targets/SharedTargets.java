@@ -2,10 +2,10 @@ package io.mirrorctl.node.targets;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
-import io.mirrorctl.node.cluster.Answers;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunRecordCodec;
 import io.mirrorctl.scsi.LunStore;
@@ -45,15 +45,15 @@ public final class SharedTargets implements TargetStore {
 
   /** Runs a task whenever targets, or their heads, may have changed; it must not block. */
   public void watch(Runnable task) throws IOException {
-    var _ = Answers.await(targets.watch(task), "watching the targets");
-    var _ = Answers.await(heads.watch(task), "watching who serves the targets");
+    var _ = Await.answer(targets.watch(task), "watching the targets");
+    var _ = Await.answer(heads.watch(task), "watching who serves the targets");
   }
 
   @Override
   public List<TargetRecord> read() throws IOException {
     List<TargetRecord> all = new ArrayList<>();
-    for (String name : Answers.await(targets.names(), "the names of the targets")) {
-      Optional<SharedRecord> record = Answers.await(targets.read(name), "reading target " + name);
+    for (String name : Await.answer(targets.names(), "the names of the targets")) {
+      Optional<SharedRecord> record = Await.answer(targets.read(name), "reading target " + name);
       if (record.isPresent()) {
         all.add(decode(name, record.get().text()));
       }
@@ -144,7 +144,7 @@ public final class SharedTargets implements TargetStore {
 
   /** Of which arrays there are records. */
   List<UUID> luns() throws IOException {
-    return Answers.await(luns.names(), "the names of the LUNs").stream()
+    return Await.answer(luns.names(), "the names of the LUNs").stream()
         .map(UUID::fromString)
         .toList();
   }
@@ -175,7 +175,7 @@ public final class SharedTargets implements TargetStore {
 
   /** The last one that said that it serves them. */
   Optional<Server> server() throws IOException {
-    return Answers.await(heads.read(HEAD), "who serves the targets")
+    return Await.answer(heads.read(HEAD), "who serves the targets")
         .map(record -> record.text().strip().split(" ", 2))
         .filter(parts -> parts.length == 2 && parts[0].matches("[0-9]{1,18}"))
         .map(parts -> new Server(parts[1], Long.parseLong(parts[0])));
@@ -191,11 +191,11 @@ public final class SharedTargets implements TargetStore {
   /** What the heads last reported about themselves. */
   Heads heads() throws IOException {
     var all = new ArrayList<Heads.Head>();
-    for (String name : Answers.await(heads.names(), "the names of the heads")) {
+    for (String name : Await.answer(heads.names(), "the names of the heads")) {
       Optional<SharedRecord> record =
           name.equals(HEAD)
               ? Optional.empty()
-              : Answers.await(heads.read(name), "what head %s says of itself".formatted(name));
+              : Await.answer(heads.read(name), "what head %s says of itself".formatted(name));
       if (record.isPresent()) {
         HeadEntry entry = HeadEntry.decode(record.get().text());
         all.add(new Heads.Head(entry, !isGone(entry.incarnation())));

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.targets;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -7,7 +8,6 @@ import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.Step;
-import io.mirrorctl.node.cluster.Answers;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -136,7 +136,7 @@ final class TargetTurn implements Closeable {
     CompletableFuture<LockOutcome> asked = lock.convert(mode);
     LockOutcome outcome;
     try {
-      outcome = Answers.await(asked, what);
+      outcome = Await.answer(asked, what);
     } catch (IOException e) {
       outcome = takenBack(lock, asked, before, e);
     }
@@ -151,7 +151,7 @@ final class TargetTurn implements Closeable {
       throws IOException {
     lock.cancel();
     try {
-      LockOutcome outcome = Answers.await(asked, "taking a request back");
+      LockOutcome outcome = Await.answer(asked, "taking a request back");
       if (!(outcome instanceof LockOutcome.Cancelled)) {
         return outcome;
       }
@@ -169,7 +169,7 @@ final class TargetTurn implements Closeable {
 
   /** Lets others go on. It comes to pass, whether this one can wait for that or not. */
   private static void giveBack(Lock lock, LockMode mode) throws IOException {
-    var _ = Answers.await(lock.convert(mode), "ending a change of targets");
+    var _ = Await.answer(lock.convert(mode), "ending a change of targets");
   }
 
   /** On the loop: another head has changed something, and waits. */
@@ -190,7 +190,7 @@ final class TargetTurn implements Closeable {
         // else, of several heads that give way, one always has PR again before the last has not
         var again = new Step(known, LockRequest.to(LockMode.PR).behindOthers());
         var _ =
-            Answers.await(
+            Await.answer(
                 lockspace.run(List.of(Step.to(known, LockMode.NL), again)),
                 "telling that this node knows the targets");
       }
@@ -226,7 +226,7 @@ final class TargetTurn implements Closeable {
   public void close() throws IOException {
     end();
     for (Lock lock : List.of(turn, known)) {
-      var _ = Answers.await(lock.unlock(), "leaving the nodes that serve targets");
+      var _ = Await.answer(lock.unlock(), "leaving the nodes that serve targets");
     }
   }
 }

@@ -1,12 +1,12 @@
 package io.mirrorctl.node.daemon;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.RealMember;
-import io.mirrorctl.node.cluster.Answers;
 import java.io.IOException;
 import java.util.Map;
 
@@ -18,7 +18,7 @@ final class ArrayUser implements AutoCloseable {
   ArrayUser(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/users-of-an-array", number);
     JoinOutcome joined =
-        Answers.await(
+        Await.answer(
             Lockspace.join(
                 member.node(),
                 "md-1",

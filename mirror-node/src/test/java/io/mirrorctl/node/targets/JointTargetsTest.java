@@ -8,6 +8,7 @@ import static org.awaitility.Awaitility.await;
 import com.google.common.base.Strings;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -16,7 +17,6 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.HeadGates;
 import io.mirrorctl.ha.RealMember;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.cluster.Answers;
 import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
@@ -258,7 +258,7 @@ class JointTargetsTest {
       UUID bad = node.arrays.find("bad").uuid();
       node.store.removeLun(bad);
       var _ =
-          Answers.await(
+          Await.answer(
               node.luns.put(bad.toString(), "of another release", OptionalInt.empty()), "writing");
       assertThatThrownBy(() -> node.targets.follow(node.store)).isInstanceOf(IOException.class);
       assertThat(node.arrays.used).isEmpty();

@@ -1,0 +1,85 @@
+package io.mirrorctl.core.env;
+
+import static java.util.concurrent.CompletableFuture.completedFuture;
+import static java.util.concurrent.CompletableFuture.failedFuture;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeoutException;
+import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
+import org.junit.jupiter.api.Test;
+
+class AwaitTest {
+
+  private final CompletableFuture<String> never = new CompletableFuture<>();
+
+  @Test
+  void aFailureNamesWhatWasWaitedForAndKeepsItsCause() {
+    var cause = new IllegalStateException("no session");
+    CompletableFuture<String> failed = failedFuture(cause);
+
+    for (var wait :
+        List.<ThrowingCallable>of(
+            () -> Await.done(failed, "joining"),
+            () -> Await.interruptibly(failed, "joining"),
+            () -> Await.answer(failed, "joining"))) {
+      assertThatThrownBy(wait)
+          .isInstanceOf(IOException.class)
+          .hasMessage("joining: no session")
+          .cause()
+          .isSameAs(cause);
+    }
+  }
+
+  @Test
+  void doneWaitsOnAfterAnInterruptAndKeepsIt() throws IOException {
+    var interruptedOnce =
+        new CompletableFuture<String>() {
+          @Override
+          public String get() throws InterruptedException, ExecutionException {
+            if (complete("result")) {
+              throw new InterruptedException();
+            }
+            return super.get();
+          }
+        };
+
+    assertThat(Await.done(interruptedOnce, "joining")).isEqualTo("result");
+    assertThat(Thread.interrupted()).isTrue();
+  }
+
+  @Test
+  void anInterruptEndsTheOtherWaits() {
+    Thread.currentThread().interrupt();
+
+    assertThatThrownBy(() -> Await.answer(never, "joining"))
+        .isInstanceOf(InterruptedIOException.class)
+        .hasMessage("interrupted: joining");
+    // the interrupt is still set
+    assertThatThrownBy(() -> Await.interruptibly(never, "joining"))
+        .isInstanceOf(InterruptedException.class);
+  }
+
+  @Test
+  void aLateAnswerFailsAndIsNotCancelled() {
+    assertThatThrownBy(() -> Await.within(never, Duration.ZERO, "joining"))
+        .isInstanceOf(TimeoutException.class);
+    assertThatThrownBy(() -> Await.answer(never, Duration.ZERO, "joining"))
+        .isInstanceOf(IOException.class)
+        .hasMessage("joining: no answer within 0 s; it may come yet, see mirrorctl nodes");
+    assertThat(never).isNotDone();
+  }
+
+  @Test
+  void aFailureIsAnEndToo() throws InterruptedException {
+    assertThat(Await.ends(completedFuture(1), Duration.ZERO)).isTrue();
+    assertThat(Await.ends(failedFuture(new IOException()), Duration.ZERO)).isTrue();
+    assertThat(Await.ends(never, Duration.ZERO)).isFalse();
+  }
+}
