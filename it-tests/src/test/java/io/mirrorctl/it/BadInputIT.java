@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;

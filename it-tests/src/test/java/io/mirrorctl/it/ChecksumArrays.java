@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;

@@ -8,7 +8,7 @@ import static io.mirrorctl.it.ClusterNodes.slots;
 import static io.mirrorctl.it.ClusterNodes.soon;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import java.io.IOException;
 import java.nio.file.Path;

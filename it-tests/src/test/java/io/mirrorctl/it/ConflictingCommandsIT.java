@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -6,7 +6,7 @@ import static io.mirrorctl.it.ClusterNodes.soon;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;

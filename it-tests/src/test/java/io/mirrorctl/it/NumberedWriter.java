@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.nio.file.Files;

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.it.NodePair.Loss;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import java.io.IOException;
 import java.io.PrintWriter;

@@ -11,10 +11,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;

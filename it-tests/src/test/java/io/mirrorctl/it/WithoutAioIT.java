@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.RefusedCalls;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;

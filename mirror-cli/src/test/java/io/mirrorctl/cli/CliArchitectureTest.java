@@ -9,7 +9,7 @@ import io.mirrorctl.architecture.CliRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
-import io.mirrorctl.nbd.NbdServer;
+import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import java.util.List;
 import org.junit.jupiter.api.Tag;

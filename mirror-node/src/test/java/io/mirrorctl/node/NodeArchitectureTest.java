@@ -3,7 +3,7 @@ package io.mirrorctl.node;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.architecture.NodeRules;
 import io.mirrorctl.architecture.Rule;
-import io.mirrorctl.nbd.NbdServer;
+import io.mirrorctl.nbd.server.NbdServer;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd;
 import java.util.UUID;
 
 /** The identity of a disk server's client, as far as the client states it. */
-sealed interface DiskClient {
+public sealed interface DiskClient {
 
   /** A client that does not identify itself, as any NBD client may. */
   record Unknown() implements DiskClient {

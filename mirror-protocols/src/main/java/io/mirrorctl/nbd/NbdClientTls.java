@@ -1,22 +1,9 @@
 package io.mirrorctl.nbd;
 
-import com.google.common.base.Throwables;
-import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsContexts;
 import java.io.IOException;
 import java.nio.file.Path;
-import java.security.GeneralSecurityException;
-import java.security.cert.CertPathBuilderException;
-import java.security.cert.CertPathValidatorException;
-import java.security.cert.CertificateException;
-import java.security.cert.CertificateExpiredException;
-import java.security.cert.CertificateNotYetValidException;
 import java.util.Optional;
-import javax.net.ssl.KeyManager;
-import javax.net.ssl.SSLContext;
-import javax.net.ssl.SSLEngine;
-import javax.net.ssl.SSLException;
-import javax.net.ssl.TrustManager;
 
 /**
  * Which servers a client trusts over TLS, and how it identifies itself. The files are PEM and are
@@ -68,69 +55,6 @@ public record NbdClientTls(
    * @throws IOException naming the file and what is wrong with it
    */
   public void check() throws IOException {
-    context();
-  }
-
-  private SSLContext context() throws IOException {
-    try {
-      KeyManager[] shown =
-          certificate.isPresent()
-              ? TlsContexts.identity(certificate.get(), key.orElseThrow())
-              : new KeyManager[0];
-      TrustManager[] trusted =
-          authorities.isPresent() ? TlsContexts.authorities(authorities.get()) : null;
-      return TlsContexts.of(shown, trusted);
-    } catch (GeneralSecurityException e) {
-      throw new IOException("TLS cannot be set up: " + e.getMessage(), e);
-    }
-  }
-
-  /** What the failure of a handshake means, for people. */
-  String explain(SSLException e) {
-    Throwable cause = Throwables.getRootCause(e);
-    String said = String.valueOf(e.getMessage());
-    if (cause instanceof CertPathBuilderException || cause instanceof CertPathValidatorException) {
-      return "its certificate is not trusted: none of the authorities in %s has signed it (%s)"
-              .formatted(
-                  authorities.map(Path::toString).orElse("the Java runtime"), cause.getMessage())
-          + "; name the PEM file of its authority with --disk-tls-ca";
-    }
-    if (cause instanceof CertificateExpiredException
-        || cause instanceof CertificateNotYetValidException) {
-      return "its certificate is not valid today (%s); renew it, or look at the clocks"
-          .formatted(cause.getMessage());
-    }
-    if (cause instanceof CertificateException
-        && (said.contains("name matching") || said.contains("ubject alternative"))) {
-      return "its certificate is for another name (%s); if that is right, give the name in the URL as tls-hostname=NAME"
-          .formatted(cause.getMessage());
-    }
-    if (said.contains("Received fatal alert")) {
-      return "it ends TLS (%s); see what it logged".formatted(said);
-    }
-    return "TLS fails: " + said;
-  }
-
-  /** A fresh client engine for a connection to this URI. */
-  SSLEngine engine(NbdUri uri) throws IOException {
-    SSLContext context = context();
-    Optional<String> dialled =
-        switch (uri.address()) {
-          case Endpoint.Tcp(String host, int _) -> Optional.of(host);
-          case Endpoint.Unix _ -> Optional.empty();
-        };
-    Optional<String> expected = uri.tlsHostname().or(() -> dialled);
-    SSLEngine engine =
-        expected.isPresent()
-            ? context.createSSLEngine(expected.get(), Nbd.PORT)
-            : context.createSSLEngine();
-    engine.setUseClientMode(true);
-    var parameters = engine.getSSLParameters();
-    parameters.setProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
-    if (verifyHostname && expected.isPresent()) {
-      parameters.setEndpointIdentificationAlgorithm("HTTPS");
-    }
-    engine.setSSLParameters(parameters);
-    return engine;
+    TlsContexts.client(certificate, key, authorities);
   }
 }

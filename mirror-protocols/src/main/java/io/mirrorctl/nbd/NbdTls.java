@@ -1,6 +1,5 @@
 package io.mirrorctl.nbd;
 
-import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
 
@@ -49,20 +48,5 @@ public record NbdTls(
   /** The same, for clients with a certificate of these authorities only. */
   public NbdTls withClientAuthority(Path file) {
     return new NbdTls(mode, certificates, key, Optional.of(file));
-  }
-
-  /**
-   * Reads the files.
-   *
-   * @throws IOException naming the file and what is wrong with it
-   */
-  StartTls load() throws IOException {
-    if (mode == Mode.OFF) {
-      return StartTls.OFF;
-    }
-    return new StartTls(
-        Optional.of(new TlsFiles(certificates.orElseThrow(), key.orElseThrow(), clientAuthority)),
-        mode == Mode.REQUIRE,
-        clientAuthority.isPresent());
   }
 }

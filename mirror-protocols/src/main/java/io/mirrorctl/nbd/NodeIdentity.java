@@ -16,7 +16,7 @@ import java.util.UUID;
  */
 public record NodeIdentity(UUID cluster, int node, long incarnation) {
   /** cluster 16, node 4, incarnation 8. */
-  static final int BYTES = 28;
+  public static final int BYTES = 28;
 
   private static final int HIGHEST_NODE = 1024;
 
@@ -25,18 +25,18 @@ public record NodeIdentity(UUID cluster, int node, long incarnation) {
     checkArgument(incarnation >= 0, "incarnation %s is negative", incarnation);
   }
 
-  void put(ByteBuffer out) {
+  public void put(ByteBuffer out) {
     out.putLong(cluster.getMostSignificantBits()).putLong(cluster.getLeastSignificantBits());
     out.putInt(node).putLong(incarnation);
   }
 
   /** Another node of the same cluster. */
-  NodeIdentity peer(int otherNode, long otherIncarnation) {
+  public NodeIdentity peer(int otherNode, long otherIncarnation) {
     return new NodeIdentity(cluster, otherNode, otherIncarnation);
   }
 
   /** Other nodes of the same cluster, by number with an incarnation each. */
-  List<NodeIdentity> peers(Map<Integer, Long> others) {
+  public List<NodeIdentity> peers(Map<Integer, Long> others) {
     return others.entrySet().stream().map(e -> peer(e.getKey(), e.getValue())).toList();
   }
 

@@ -13,22 +13,22 @@ import java.util.function.Supplier;
  * @param device no other device of any client has it
  * @param number higher with each session
  */
-record SessionId(UUID device, long number) {
+public record SessionId(UUID device, long number) {
   /** device 16, number 8. */
-  static final int BYTES = 24;
+  public static final int BYTES = 24;
 
   /** Those of a new device, one after the other. */
-  static Supplier<SessionId> ofNewDevice(Env env) {
+  public static Supplier<SessionId> ofNewDevice(Env env) {
     UUID device = env.randomUuid();
     var last = new AtomicLong();
     return () -> new SessionId(device, last.incrementAndGet());
   }
 
-  boolean isEarlierThan(SessionId other) {
+  public boolean isEarlierThan(SessionId other) {
     return device.equals(other.device) && number < other.number;
   }
 
-  byte[] toBytes() {
+  public byte[] toBytes() {
     return ByteBuffer.allocate(BYTES)
         .putLong(device.getMostSignificantBits())
         .putLong(device.getLeastSignificantBits())

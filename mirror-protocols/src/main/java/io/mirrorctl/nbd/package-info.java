@@ -1,5 +1,6 @@
 /**
- * NBD server and client: block devices of this process offered to others, and theirs used here.
+ * What the NBD server and client share: the numbers of the protocol, URIs, identities and TLS
+ * settings.
  *
  * <p>API: {@link NbdTls} and {@link NbdClientTls}. The rest may change in any release.
  */

@@ -44,6 +44,27 @@ public final class TlsContexts {
   }
 
   /**
+   * For the side that connects.
+   *
+   * @param certificates empty if it shows none; then the key is empty too
+   * @param authorities that vouch for servers; empty for those of the Java runtime
+   * @throws IOException naming the file and what is wrong with it
+   */
+  public static SSLContext client(
+      Optional<Path> certificates, Optional<Path> key, Optional<Path> authorities)
+      throws IOException {
+    try {
+      return of(
+          certificates.isPresent()
+              ? identity(certificates.get(), key.orElseThrow())
+              : new KeyManager[0],
+          authorities.isPresent() ? authorities(authorities.get()) : null);
+    } catch (GeneralSecurityException e) {
+      throw new IOException("TLS cannot be set up: " + e.getMessage(), e);
+    }
+  }
+
+  /**
    * For any side.
    *
    * @param trust null for the authorities of the Java runtime

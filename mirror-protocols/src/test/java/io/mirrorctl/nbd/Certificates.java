@@ -100,7 +100,7 @@ public final class Certificates {
         name + "-cert.pem");
   }
 
-  Path dir() {
+  public Path dir() {
     return dir;
   }
 
@@ -109,11 +109,11 @@ public final class Certificates {
   }
 
   /** Trusts this authority. */
-  NbdClientTls trusting() {
+  public NbdClientTls trusting() {
     return NbdClientTls.trusting(file("ca-cert.pem"));
   }
 
-  void openssl(String... arguments) throws IOException, InterruptedException {
+  public void openssl(String... arguments) throws IOException, InterruptedException {
     var command = new ArrayList<>(List.of("openssl"));
     command.addAll(List.of(arguments));
     Process process;

@@ -7,17 +7,17 @@ import java.util.concurrent.Semaphore;
 import java.util.function.Predicate;
 
 /** Holds operations of a disk before they take effect, until the test lets them go. */
-final class Hold {
+public final class Hold {
   private final Semaphore arrived = new Semaphore(0);
   private final Semaphore passes = new Semaphore(0);
 
   /** Operations that can be given up while they are held, as an array's are before submission. */
-  static Hold interruptible(SimDisk disk, Predicate<SimOperation> which) {
+  public static Hold interruptible(SimDisk disk, Predicate<SimOperation> which) {
     return on(disk, which, true);
   }
 
   /** Operations that run to their end, as those under way in a device do. */
-  static Hold uninterruptible(SimDisk disk, Predicate<SimOperation> which) {
+  public static Hold uninterruptible(SimDisk disk, Predicate<SimOperation> which) {
     return on(disk, which, false);
   }
 
@@ -42,12 +42,12 @@ final class Hold {
   }
 
   /** Waits until so many operations more have come to be held. */
-  void awaitHeld(int operations) throws InterruptedException {
+  public void awaitHeld(int operations) throws InterruptedException {
     arrived.acquire(operations);
   }
 
   /** Lets everything go, now and later. */
-  void release() {
+  public void release() {
     passes.release(1 << 20);
   }
 }

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /** Runs programs of the host to their end. */
-final class HostProgram {
+public final class HostProgram {
   private static final int LIMIT_SECONDS = GiveUp.SECONDS;
 
   private HostProgram() {}
@@ -22,8 +22,8 @@ final class HostProgram {
    * @param out standard output
    * @param err standard error
    */
-  record Result(List<String> command, int status, String out, String err) {
-    Result mustSucceed() {
+  public record Result(List<String> command, int status, String out, String err) {
+    public Result mustSucceed() {
       if (status != 0) {
         throw new AssertionError("%s ended with %d: %s%s".formatted(command, status, out, err));
       }
@@ -32,12 +32,12 @@ final class HostProgram {
   }
 
   /** Runs a program that has to succeed, and returns its standard output. */
-  static String run(Object... command) throws Exception {
+  public static String run(Object... command) throws Exception {
     return toAnyEnd(command).mustSucceed().out();
   }
 
   /** Runs a program; arguments are taken as they print. */
-  static Result toAnyEnd(Object... command) throws Exception {
+  public static Result toAnyEnd(Object... command) throws Exception {
     List<String> words = Arrays.stream(command).map(Object::toString).toList();
     Path out = Files.createTempFile("nbd", ".out");
     Path err = Files.createTempFile("nbd", ".err");

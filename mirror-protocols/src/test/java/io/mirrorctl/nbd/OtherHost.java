@@ -21,7 +21,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 
 /** A network of its own behind a cable that can be pulled. */
 @SuppressWarnings("restricted") // calling C is how a thread gets into the network
-final class OtherHost implements Closeable {
+public final class OtherHost implements Closeable {
   private static final AtomicInteger COUNT = new AtomicInteger();
   private static final int CLONE_NEWNET = 0x40000000;
 
@@ -36,7 +36,7 @@ final class OtherHost implements Closeable {
     this.net = "10.%d.%d.".formatted(200 + number % 50, process % 250);
   }
 
-  static OtherHost start(String... programs) throws Exception {
+  public static OtherHost start(String... programs) throws Exception {
     HostNeeds.requireRoot();
     HostNeeds.requirePrograms("ip");
     HostNeeds.requirePrograms(programs);
@@ -52,32 +52,32 @@ final class OtherHost implements Closeable {
   }
 
   /** The address of this process for the other host. */
-  String near() {
+  public String near() {
     return net + "1";
   }
 
   /** The address of the other host. */
-  String far() {
+  public String far() {
     return net + "2";
   }
 
-  void pullOut() throws Exception {
+  public void pullOut() throws Exception {
     HostProgram.run("ip", "-n", name, "link", "set", "eth0", "down");
   }
 
-  void plugIn() throws Exception {
+  public void plugIn() throws Exception {
     HostProgram.run("ip", "-n", name, "link", "set", "eth0", "up");
   }
 
   /** A program that is to run there. */
-  ProcessBuilder program(String... command) {
+  public ProcessBuilder program(String... command) {
     var builder = new ProcessBuilder("ip", "netns", "exec", name);
     builder.command().addAll(List.of(command));
     return builder;
   }
 
   /** What is done on the other host. */
-  interface Task<T> {
+  public interface Task<T> {
     T run(Env env) throws Exception;
   }
 
@@ -85,7 +85,7 @@ final class OtherHost implements Closeable {
    * Runs it by a thread of this process whose sockets are there. Threads that it starts stay there
    * for ever, so it must take them from its own {@link Env}, not from pools that other tests use.
    */
-  <T> T call(Task<T> task) throws Exception {
+  public <T> T call(Task<T> task) throws Exception {
     ThreadFactory threads = Thread.ofPlatform().name(name + "-", 0).daemon(true).factory();
     Env system = Env.system();
     var own =

@@ -25,8 +25,8 @@ import tlschannel.ClientTlsChannel;
 import tlschannel.TlsChannel;
 
 /** A client that sends exactly what a test wants, sense or nonsense, and shows what comes back. */
-final class RawClient implements Closeable {
-  static final int BOTH_FLAGS = Nbd.FLAG_C_FIXED_NEWSTYLE | Nbd.FLAG_C_NO_ZEROES;
+public final class RawClient implements Closeable {
+  public static final int BOTH_FLAGS = Nbd.FLAG_C_FIXED_NEWSTYLE | Nbd.FLAG_C_NO_ZEROES;
 
   private final SocketChannel socket;
   private ByteChannel stream;
@@ -38,7 +38,7 @@ final class RawClient implements Closeable {
   }
 
   /** Connects, and reads nothing yet. */
-  static RawClient connect(Endpoint address) throws IOException {
+  public static RawClient connect(Endpoint address) throws IOException {
     return new RawClient(
         switch (address) {
           case Endpoint.Unix unix -> SocketChannel.open(UnixDomainSocketAddress.of(unix.path()));
@@ -48,7 +48,7 @@ final class RawClient implements Closeable {
   }
 
   /** Connects and exchanges flags. */
-  static RawClient greeted(Endpoint address) throws IOException {
+  public static RawClient greeted(Endpoint address) throws IOException {
     RawClient client = connect(address);
     client.greeting();
     client.send(out -> out.writeInt(BOTH_FLAGS));
@@ -56,7 +56,7 @@ final class RawClient implements Closeable {
   }
 
   /** Connects and goes to transmission. */
-  static RawClient onExport(Endpoint address, String export, boolean structured)
+  public static RawClient onExport(Endpoint address, String export, boolean structured)
       throws IOException {
     RawClient client = greeted(address);
     if (structured) {
@@ -67,12 +67,12 @@ final class RawClient implements Closeable {
     return client;
   }
 
-  interface Content {
+  public interface Content {
     void write(ByteArrayDataOutput out);
   }
 
   /** A client that was quicker than the limit of the handshake, which a busy machine can miss. */
-  static RawClient inTime(Callable<RawClient> handshake) throws Exception {
+  public static RawClient inTime(Callable<RawClient> handshake) throws Exception {
     while (true) {
       try {
         return handshake.call();
@@ -83,7 +83,7 @@ final class RawClient implements Closeable {
   }
 
   /** A client that may not have the export yet, as an earlier one may still write to it. */
-  static RawClient refused(Endpoint address, String export, String why) throws Exception {
+  public static RawClient refused(Endpoint address, String export, String why) throws Exception {
     return inTime(() -> {
       RawClient client = greeted(address);
       OptionReply refusal = client.go(export).getLast();
@@ -93,17 +93,17 @@ final class RawClient implements Closeable {
     });
   }
 
-  static byte[] bytes(Content content) {
+  public static byte[] bytes(Content content) {
     ByteArrayDataOutput out = ByteStreams.newDataOutput();
     content.write(out);
     return out.toByteArray();
   }
 
-  void send(Content content) throws IOException {
+  public void send(Content content) throws IOException {
     send(bytes(content));
   }
 
-  void send(byte[] bytes) throws IOException {
+  public void send(byte[] bytes) throws IOException {
     ByteBuffer buffer = ByteBuffer.wrap(bytes);
     while (buffer.hasRemaining()) {
       stream.write(buffer);
@@ -111,15 +111,15 @@ final class RawClient implements Closeable {
   }
 
   /** Closes this side of the stream. */
-  void sendNoMore() throws IOException {
+  public void sendNoMore() throws IOException {
     socket.shutdownOutput();
   }
 
-  ByteBuffer receive(int bytes) throws IOException {
+  public ByteBuffer receive(int bytes) throws IOException {
     return ByteBuffer.wrap(receiveBytes(bytes));
   }
 
-  byte[] receiveBytes(int bytes) throws IOException {
+  public byte[] receiveBytes(int bytes) throws IOException {
     byte[] received = new byte[bytes];
     ByteBuffer buffer = ByteBuffer.wrap(received);
     while (buffer.hasRemaining()) {
@@ -131,7 +131,7 @@ final class RawClient implements Closeable {
   }
 
   /** Reads to the end of the stream, which a reset counts as too. */
-  byte[] receiveAll() throws IOException {
+  public byte[] receiveAll() throws IOException {
     var out = ByteStreams.newDataOutput();
     ByteBuffer buffer = ByteBuffer.allocate(8192);
     try {
@@ -144,43 +144,43 @@ final class RawClient implements Closeable {
     return out.toByteArray();
   }
 
-  void assertClosed() throws IOException {
+  public void assertClosed() throws IOException {
     assertThat(receiveAll()).isEmpty();
   }
 
   /** Goes on through TLS, after the server has agreed to that. */
-  void shakeHands(SSLContext context) throws IOException {
+  public void shakeHands(SSLContext context) throws IOException {
     tls = ClientTlsChannel.newBuilder(socket, context).build();
     tls.handshake();
     stream = tls;
   }
 
   /** Begins another handshake with the next bytes, as TLS 1.2 allows. */
-  void shakeHandsAgain() throws IOException {
+  public void shakeHandsAgain() throws IOException {
     tls.getSslEngine().beginHandshake();
   }
 
   /** Says that no more will come through TLS; what still comes back is not decrypted. */
-  void endTls() throws IOException {
+  public void endTls() throws IOException {
     tls.shutdown();
     stream = socket;
   }
 
   // ---- handshake
 
-  void greeting() throws IOException {
+  public void greeting() throws IOException {
     ByteBuffer greeting = receive(18);
     assertThat(greeting.getLong()).isEqualTo(Nbd.INIT_MAGIC);
     assertThat(greeting.getLong()).isEqualTo(Nbd.OPTION_MAGIC);
     assertThat(greeting.getShort()).isEqualTo((short) 3);
   }
 
-  record OptionReply(int option, int type, ByteSource data) {
-    ByteBuffer buffer() {
+  public record OptionReply(int option, int type, ByteSource data) {
+    public ByteBuffer buffer() {
       return bufferOf(data);
     }
 
-    String text() {
+    public String text() {
       return StandardCharsets.UTF_8.decode(buffer()).toString();
     }
   }
@@ -193,7 +193,7 @@ final class RawClient implements Closeable {
     }
   }
 
-  OptionReply optionReply() throws IOException {
+  public OptionReply optionReply() throws IOException {
     ByteBuffer header = receive(Nbd.OPTION_REPLY_HEADER_BYTES);
     assertThat(header.getLong()).isEqualTo(Nbd.OPTION_REPLY_MAGIC);
     int option = header.getInt();
@@ -202,7 +202,7 @@ final class RawClient implements Closeable {
   }
 
   /** All replies to an option, the final one last. */
-  List<OptionReply> optionReplies(int option) throws IOException {
+  public List<OptionReply> optionReplies(int option) throws IOException {
     List<OptionReply> replies = new ArrayList<>();
     do {
       OptionReply reply = optionReply();
@@ -212,7 +212,7 @@ final class RawClient implements Closeable {
     return replies;
   }
 
-  void sendOption(int option, byte[] data) throws IOException {
+  public void sendOption(int option, byte[] data) throws IOException {
     send(out -> {
       out.writeLong(Nbd.OPTION_MAGIC);
       out.writeInt(option);
@@ -221,19 +221,19 @@ final class RawClient implements Closeable {
     });
   }
 
-  List<OptionReply> option(int option, byte[] data) throws IOException {
+  public List<OptionReply> option(int option, byte[] data) throws IOException {
     sendOption(option, data);
     return optionReplies(option);
   }
 
   /** The type of the only reply to an option without data. */
-  int option(int option) throws IOException {
+  public int option(int option) throws IOException {
     List<OptionReply> replies = option(option, new byte[0]);
     assertThat(replies).hasSize(1);
     return replies.getFirst().type();
   }
 
-  static byte[] goData(String export, int... wanted) {
+  public static byte[] goData(String export, int... wanted) {
     return bytes(out -> {
       string(out, export);
       out.writeShort(wanted.length);
@@ -242,12 +242,12 @@ final class RawClient implements Closeable {
   }
 
   /** Asks to go, and for the block sizes. */
-  List<OptionReply> go(String export) throws IOException {
+  public List<OptionReply> go(String export) throws IOException {
     return option(Nbd.OPT_GO, goData(export, Nbd.INFO_BLOCK_SIZE));
   }
 
   /** The names of the contexts in the replies, with their ids: "1 base:allocation". */
-  List<String> meta(int option, String export, String... queries) throws IOException {
+  public List<String> meta(int option, String export, String... queries) throws IOException {
     List<OptionReply> replies =
         option(
             option,
@@ -263,7 +263,7 @@ final class RawClient implements Closeable {
         .toList();
   }
 
-  static void string(ByteArrayDataOutput out, String text) {
+  public static void string(ByteArrayDataOutput out, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     out.writeInt(bytes.length);
     out.write(bytes);
@@ -271,7 +271,7 @@ final class RawClient implements Closeable {
 
   // ---- transmission
 
-  static byte[] request(int flags, int type, long cookie, long offset, long length) {
+  public static byte[] request(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
       out.writeInt(Nbd.REQUEST_MAGIC);
       out.writeShort(flags);
@@ -283,7 +283,7 @@ final class RawClient implements Closeable {
   }
 
   /** The same where extended headers were agreed on. */
-  static byte[] extendedRequest(int flags, int type, long cookie, long offset, long length) {
+  public static byte[] extendedRequest(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
       out.writeInt(Nbd.EXTENDED_REQUEST_MAGIC);
       out.writeShort(flags);
@@ -294,17 +294,18 @@ final class RawClient implements Closeable {
     });
   }
 
-  void sendRequest(int flags, int type, long cookie, long offset, long length) throws IOException {
+  public void sendRequest(int flags, int type, long cookie, long offset, long length)
+      throws IOException {
     send(request(flags, type, cookie, offset, length));
   }
 
-  void sendWrite(int flags, long cookie, long offset, byte[] data) throws IOException {
+  public void sendWrite(int flags, long cookie, long offset, byte[] data) throws IOException {
     sendRequest(flags, Nbd.CMD_WRITE, cookie, offset, data.length);
     send(data);
   }
 
   /** A simple reply without data: its error. */
-  int simpleReply(long cookie) throws IOException {
+  public int simpleReply(long cookie) throws IOException {
     ByteBuffer reply = receive(Nbd.SIMPLE_REPLY_BYTES);
     assertThat(reply.getInt()).isEqualTo(Nbd.SIMPLE_REPLY_MAGIC);
     int error = reply.getInt();
@@ -313,27 +314,27 @@ final class RawClient implements Closeable {
   }
 
   /** A chunk, or a simple reply as if it were the only chunk. */
-  record Chunk(boolean simple, int flags, int type, long cookie, ByteSource data) {
-    boolean isLast() {
+  public record Chunk(boolean simple, int flags, int type, long cookie, ByteSource data) {
+    public boolean isLast() {
       return simple || (flags & Nbd.REPLY_FLAG_DONE) != 0;
     }
 
-    int error() {
+    public int error() {
       return simple || type == Nbd.REPLY_TYPE_ERROR ? buffer().getInt() : 0;
     }
 
-    String errorText() {
+    public String errorText() {
       ByteBuffer text = buffer().position(4);
       assertThat(text.getShort()).isEqualTo((short) text.remaining());
       return StandardCharsets.UTF_8.decode(text).toString();
     }
 
-    ByteBuffer buffer() {
+    public ByteBuffer buffer() {
       return bufferOf(data);
     }
   }
 
-  Chunk chunk() throws IOException {
+  public Chunk chunk() throws IOException {
     int magic = receive(4).getInt();
     if (magic == Nbd.SIMPLE_REPLY_MAGIC) {
       ByteSource error = ByteSource.wrap(receiveBytes(4));
@@ -348,7 +349,7 @@ final class RawClient implements Closeable {
   }
 
   /** A chunk where extended headers were agreed on; it has to repeat the request's offset. */
-  Chunk extendedChunk(long offset) throws IOException {
+  public Chunk extendedChunk(long offset) throws IOException {
     ByteBuffer header = receive(Nbd.EXTENDED_REPLY_BYTES);
     assertThat(header.getInt()).isEqualTo(Nbd.EXTENDED_REPLY_MAGIC);
     int flags = Short.toUnsignedInt(header.getShort());
@@ -360,7 +361,7 @@ final class RawClient implements Closeable {
   }
 
   /** The error of a request, whatever the form of its one-piece reply; 0 if it was served. */
-  int error(long cookie) throws IOException {
+  public int error(long cookie) throws IOException {
     Chunk chunk = chunk();
     assertThat(chunk.cookie()).isEqualTo(cookie);
     assertThat(chunk.isLast()).isTrue();
@@ -368,7 +369,7 @@ final class RawClient implements Closeable {
   }
 
   /** All chunks of the reply to a read, put together; the request is the only one in flight. */
-  byte[] structuredRead(long offset, int length) throws IOException {
+  public byte[] structuredRead(long offset, int length) throws IOException {
     sendRequest(0, Nbd.CMD_READ, 77, offset, length);
     byte[] data = new byte[length];
     Arrays.fill(data, (byte) 0xee);
@@ -394,7 +395,7 @@ final class RawClient implements Closeable {
     return data;
   }
 
-  byte[] simpleRead(long offset, int length) throws IOException {
+  public byte[] simpleRead(long offset, int length) throws IOException {
     sendRequest(0, Nbd.CMD_READ, 78, offset, length);
     assertThat(simpleReply(78)).isZero();
     return receiveBytes(length);

@@ -4,10 +4,10 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.NbdClientConfig;
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.time.Duration;
 

@@ -4,9 +4,9 @@ import static io.mirrorctl.cli.demo.DemoScenes.ARRAY;
 import static io.mirrorctl.cli.demo.DemoScenes.require;
 
 import io.mirrorctl.cli.soak.TwoDisks;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -5,9 +5,9 @@ import static io.mirrorctl.cli.demo.DemoScenes.seconds;
 
 import io.mirrorctl.cli.soak.TwoDisks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;

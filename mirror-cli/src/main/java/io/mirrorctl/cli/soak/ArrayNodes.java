@@ -1,9 +1,9 @@
 package io.mirrorctl.cli.soak;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeClient;

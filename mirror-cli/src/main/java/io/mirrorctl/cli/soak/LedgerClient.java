@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.soak;
 
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;

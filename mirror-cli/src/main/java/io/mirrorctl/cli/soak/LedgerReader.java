@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.soak;
 
-import io.mirrorctl.nbd.NbdDevice;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;

@@ -4,10 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientConfig;
-import io.mirrorctl.nbd.NbdDevice;
-import io.mirrorctl.nbd.NbdServerConfig;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.DiskServer;
 import io.mirrorctl.node.daemon.HttpAddress;

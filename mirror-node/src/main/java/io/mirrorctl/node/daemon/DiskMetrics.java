@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdServer;
+import io.mirrorctl.nbd.server.NbdServer;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.List;
 import java.util.Optional;

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.PathLost;
-import io.mirrorctl.nbd.NbdExports;
+import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import java.io.IOException;
 import java.lang.System.Logger.Level;

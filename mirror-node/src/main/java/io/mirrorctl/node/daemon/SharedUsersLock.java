@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
-import io.mirrorctl.nbd.WriterLock;
+import io.mirrorctl.nbd.server.WriterLock;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;

@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.nbd.NbdServerConfig;
+import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.io.RandomAccessFile;

@@ -9,7 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.nbd.NbdExports;
+import io.mirrorctl.nbd.server.NbdExports;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;

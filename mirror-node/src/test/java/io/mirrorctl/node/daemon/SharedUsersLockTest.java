@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.WriterLock.Answer;
+import io.mirrorctl.nbd.server.WriterLock.Answer;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;

@@ -1,0 +1,54 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.OtherHost;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.MirrorNode;
+import io.mirrorctl.node.answer.CommandException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** A host that has an array attached, and dies without closing its connection. */
+class DeadHostTest {
+  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+
+  @Test
+  void itDoesNotKeepTheArrayFromBeingStopped(@TempDir Path directory) throws Exception {
+    Path a = directory.resolve("a");
+    Path b = directory.resolve("b");
+    new NewFiles(List.of(a, b), 8 << 20, 64 << 10)
+        .make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    try (OtherHost host = OtherHost.start();
+        MirrorNode node = MirrorNode.local("n1")) {
+      var _ = node.assemble("vol", a.toString(), b.toString());
+      var uri = new NbdUri(false, node.serveNbd(host.near() + ":0"), "vol", Optional.empty());
+      try (NbdDevice _ =
+          host.call(env -> NbdDevice.attach(uri, NbdClientConfig.DEFAULT, H1, false, env))) {
+        assertThatThrownBy(() -> node.stop("vol"))
+            .hasMessageContaining("h1 has it attached")
+            .hasMessageContaining("If h1 is dead, try again");
+
+        host.pullOut();
+
+        await()
+            .atMost(GiveUp.AFTER)
+            .ignoreException(CommandException.class)
+            .untilAsserted(() -> node.stop("vol"));
+        assertThatThrownBy(() -> node.detail("vol")).hasMessageContaining("no array");
+      }
+    }
+  }
+}

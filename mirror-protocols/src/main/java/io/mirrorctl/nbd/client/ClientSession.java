@@ -1,0 +1,378 @@
+package io.mirrorctl.nbd.client;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.OwedFences;
+import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.client.NbdRequest.Failure;
+import java.io.EOFException;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+
+/**
+ * The connections to a server that live and end together.
+ *
+ * <p>They end together because the loss of one may mean that the server has gone down and come
+ * back, and then no answer that another still brings says anything about what the server keeps.
+ *
+ * <p>Threading: safe from any thread.
+ */
+final class ClientSession {
+  /** Time for each connection after the first. */
+  private static final Duration FURTHER_TIMEOUT = Duration.ofSeconds(2);
+
+  private final ServerExport export;
+  private final Map<Integer, Long> refused;
+  private final Optional<SessionId> id;
+  private final List<ClientConnection> connections = new ArrayList<>();
+
+  @GuardedBy("this")
+  private int running;
+
+  @GuardedBy("this")
+  private IOException reason;
+
+  /** Whether it still has to show whose disk it leads to. */
+  private volatile boolean onTrial;
+
+  private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
+    this.export = export;
+    this.refused = refused;
+    this.id = id;
+  }
+
+  /**
+   * Everything a session is made from.
+   *
+   * @param self the same on all connections
+   * @param sessions gives each session its id
+   */
+  record Setup(
+      NbdUri uri,
+      NbdClientConfig config,
+      DiskClient self,
+      UnflushedWrites unflushed,
+      OwedFences owed,
+      Supplier<SessionId> sessions,
+      Env env) {
+
+    static Setup of(NbdUri uri, NbdClientConfig config, DiskClient self, Env env) {
+      return new Setup(
+          uri,
+          config,
+          self,
+          new UnflushedWrites(),
+          new OwedFences(),
+          SessionId.ofNewDevice(env),
+          env);
+    }
+
+    static Setup of(NbdUri uri, NbdClientConfig config, Env env) {
+      DiskClient self =
+          config.node().isPresent()
+              ? new DiskClient.Member(config.node().get())
+              : config.user().isEmpty()
+                  ? new DiskClient.Unknown()
+                  : new DiskClient.Single(
+                      env.randomUuid(), !config.readOnly(), false, config.user());
+      return of(uri, config, self, env);
+    }
+  }
+
+  /**
+   * Connects, negotiates and starts to serve.
+   *
+   * @param before what the device relies on; empty if it is opened just now
+   * @throws IncompatibleException if the export is not what it was
+   */
+  static ClientSession open(Setup setup, Optional<ServerExport> before, Deadline deadline)
+      throws IOException {
+    NbdClientConfig config = setup.config();
+    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    List<ClientSocket> sockets = new ArrayList<>(List.of(socket));
+    boolean opened = false;
+    try {
+      Map<Integer, Long> owed = setup.owed().owed();
+      SessionId id = setup.sessions().get();
+      ServerExport export = negotiate(setup, socket, before.isPresent(), id, owed, deadline);
+      export.checkUsable(config.readOnly());
+      Optional<String> whyNot = before.flatMap(b -> b.whyNot(export));
+      if (whyNot.isPresent()) {
+        throw new IncompatibleException(whyNot.get());
+      }
+      if (export.has(Nbd.FLAG_CAN_MULTI_CONN)) {
+        addConnections(setup, export, id, owed, deadline, sockets);
+      }
+      var session =
+          new ClientSession(
+              export, export.storage().isPresent() ? owed : Map.of(), Optional.of(id));
+      session.start(setup, sockets);
+      opened = true;
+      return session;
+    } finally {
+      if (!opened) {
+        sockets.forEach(ClientSocket::abort);
+      }
+    }
+  }
+
+  /**
+   * Connects to look what is there, as {@link ClientHandshake#look}; only for {@link #check}.
+   *
+   * @param insists whether to look also if the server does not identify clients
+   * @return empty if it does not
+   */
+  static Optional<ClientSession> look(Setup setup, boolean insists, Deadline deadline)
+      throws IOException {
+    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    boolean opened = false;
+    try {
+      var reader =
+          new DiskClient.Single(
+              setup.env().randomUuid(), false, false, "a client that looks whose disk this is");
+      Optional<ServerExport> export =
+          ClientHandshake.look(
+              socket, setup.uri(), setup.config().tls(), reader, insists, deadline);
+      if (export.isEmpty()) {
+        return Optional.empty();
+      }
+      var session = new ClientSession(export.get(), Map.of(), Optional.empty());
+      session.start(setup, List.of(socket));
+      opened = true;
+      return Optional.of(session);
+    } finally {
+      if (!opened) {
+        socket.abort();
+      }
+    }
+  }
+
+  /** What the export is like at the moment, by a connection for this question alone. */
+  static ServerExport describe(Setup setup, Deadline deadline) throws IOException {
+    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    try {
+      return ClientHandshake.describe(socket, setup.uri(), setup.config().tls(), deadline);
+    } finally {
+      socket.abort();
+    }
+  }
+
+  /**
+   * @param returns whether the device has been connected before
+   */
+  private static ServerExport negotiate(
+      Setup setup,
+      ClientSocket socket,
+      boolean returns,
+      SessionId id,
+      Map<Integer, Long> owed,
+      Deadline deadline)
+      throws IOException {
+    DiskClient self = returns ? setup.self().returning() : setup.self();
+    return ClientHandshake.negotiate(
+        socket, setup.uri(), setup.config().tls(), self, id, owed, deadline);
+  }
+
+  /** The export has changed so that this device cannot go on with it. */
+  static final class IncompatibleException extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    IncompatibleException(String message) {
+      super(message);
+    }
+  }
+
+  private static void addConnections(
+      Setup setup,
+      ServerExport export,
+      SessionId id,
+      Map<Integer, Long> owed,
+      Deadline deadline,
+      List<ClientSocket> sockets) {
+    while (sockets.size() < setup.config().connections()) {
+      // requests may be waiting for the first one, which is ready
+      Deadline soon = Deadline.in(FURTHER_TIMEOUT, setup.env().ticker()).orEarlier(deadline);
+      ClientSocket socket = null;
+      boolean same = false;
+      try {
+        socket = ClientSocket.connect(setup.uri().address(), soon);
+        same = negotiate(setup, socket, true, id, owed, soon).equals(export);
+      } catch (IOException e) {
+        System.getLogger(NbdDevice.class.getName())
+            .log(
+                System.Logger.Level.INFO,
+                "{0}: works with {1} connections, as the next one failed: {2}",
+                setup.uri(),
+                sockets.size(),
+                Outage.words(e));
+      }
+      if (same) {
+        sockets.add(socket);
+      } else {
+        // the server has a limit, or another one answers at this address: what there is will do
+        if (socket != null) {
+          socket.abort();
+        }
+        return;
+      }
+    }
+  }
+
+  private synchronized void start(Setup setup, List<ClientSocket> sockets) {
+    for (ClientSocket socket : sockets) {
+      var connection =
+          new ClientConnection(
+              socket,
+              export,
+              setup.unflushed(),
+              setup.config().requestTimeout(),
+              setup.env(),
+              setup.uri().toString(),
+              this::ended);
+      connections.add(connection);
+    }
+    for (ClientConnection connection : connections) {
+      running++;
+      setup.env().io().execute(connection::run);
+    }
+  }
+
+  private synchronized void ended(ClientConnection connection) {
+    running--;
+    if (reason == null) {
+      reason = connection.reason();
+    }
+    IOException why = reason == null ? new EOFException("closed") : reason;
+    if (reason != null) {
+      connections.forEach(c -> c.breakOff(why));
+    }
+    if (onTrial) { // nobody else asks for what is left
+      var failure = new Failure(DeviceException.kindOf(why), Outage.words(why), why);
+      connection.orphans().forEach(request -> request.fail(failure));
+    }
+    notifyAll();
+  }
+
+  /**
+   * Asks by each connection what it leads to. To be called before anything else is sent.
+   *
+   * @param deadline by which the server has to have answered
+   * @throws IOException if it is not admitted, or cannot be asked
+   */
+  void check(VolatileDevice.Admission admission, Setup setup, Deadline deadline)
+      throws IOException {
+    onTrial = true;
+    long usual = setup.config().requestTimeout().toMillis();
+    answerWithin(Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, usual)));
+    for (ClientConnection connection : connections) {
+      admission.check(new LookedAtDisk(setup.uri().toString(), export, connection));
+    }
+    answerWithin(setup.config().requestTimeout());
+    onTrial = false;
+  }
+
+  /** Nodes that the server has agreed to refuse, by number with their last incarnation. */
+  Map<Integer, Long> refused() {
+    return refused;
+  }
+
+  /** How other nodes name it to the server once it is lost; empty if the server has no name. */
+  Optional<LostSession> asLost() {
+    return id.filter(_ -> export.toleratesResets())
+        .map(own -> new LostSession(export.storage().orElseThrow(), own.device(), own.number()));
+  }
+
+  /** What the server has agreed to. */
+  ServerExport export() {
+    return export;
+  }
+
+  /** Takes a request over; false if the session is about to end, and nothing was done. */
+  boolean submit(NbdRequest request) {
+    return leastLoaded().submit(request);
+  }
+
+  /** See {@link ClientConnection#submit(NbdRequest, Batch, Consumer)}. */
+  boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
+    return leastLoaded().submit(request, with, otherwise);
+  }
+
+  private ClientConnection leastLoaded() {
+    ClientConnection chosen = connections.getFirst();
+    if (connections.size() > 1) {
+      int least = Integer.MAX_VALUE;
+      for (ClientConnection connection : connections) {
+        int load = connection.load();
+        if (load < least) {
+          least = load;
+          chosen = connection;
+        }
+      }
+    }
+    return chosen;
+  }
+
+  /**
+   * Ends when what was submitted has been answered, and takes nothing more.
+   *
+   * @param goodbye the cookie of the last request
+   */
+  void finish(long goodbye) {
+    connections.forEach(c -> c.finish(goodbye));
+  }
+
+  /** Ends at once. */
+  void breakOff(IOException why) {
+    connections.forEach(c -> c.breakOff(why));
+  }
+
+  /** See {@link io.mirrorctl.core.block.VolatileDevice#answerWithin}. */
+  void answerWithin(Duration limit) {
+    connections.forEach(c -> c.answerWithin(limit));
+  }
+
+  /** Waits until all connections have ended, whatever the interrupt status. */
+  synchronized void awaitEnd() {
+    while (running > 0) {
+      try {
+        wait();
+      } catch (InterruptedException e) {
+        // there is another way to make this end: finish() or breakOff()
+      }
+    }
+  }
+
+  /** Why the session ended; null if it was finished in order. */
+  synchronized IOException reason() {
+    return reason;
+  }
+
+  /** Whether the server has answered a request. */
+  boolean answeredAny() {
+    return connections.stream().anyMatch(ClientConnection::answeredAny);
+  }
+
+  /** See {@link ClientConnection#timeLeft}. */
+  Duration timeLeft() {
+    return Collections.max(connections.stream().map(ClientConnection::timeLeft).toList());
+  }
+
+  /** After the end: the requests without an answer. */
+  List<NbdRequest> orphans() {
+    return connections.stream().flatMap(c -> c.orphans().stream()).toList();
+  }
+}

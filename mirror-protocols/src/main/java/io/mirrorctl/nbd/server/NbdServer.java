@@ -1,0 +1,234 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.ConnectionWatch;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.Line;
+import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.SharedReader;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.channels.SocketChannel;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.RejectedExecutionException;
+
+/**
+ * Offers block devices to NBD clients, over TCP and Unix sockets.
+ *
+ * <p>Speaks the fixed newstyle handshake with structured replies, block sizes, base:allocation and
+ * TLS, and every command of the protocol but RESIZE. Requests of one connection run in parallel and
+ * are answered as they end.
+ *
+ * <p>Threading: safe from any thread. Every connection has at least one thread of {@link Env#io}.
+ *
+ * <p>Failure: what one client does or suffers has no effect on another one. A client that breaks
+ * the protocol, stops in the middle of a request or does not take its replies is disconnected, with
+ * one line in the log.
+ */
+public final class NbdServer implements Closeable {
+  private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
+
+  /** Clients beyond the limit that get an explicit refusal at one time; others are just closed. */
+  private static final int MOST_TURNED_AWAY = 16;
+
+  private final Resources server;
+  private final ServerTls tls;
+  private final List<Listener> listeners;
+  private final Set<Connection> connections = ConcurrentHashMap.newKeySet();
+  private final Quota places;
+  private final Quota turnedAway = new Quota(MOST_TURNED_AWAY);
+  private volatile boolean closed;
+
+  private NbdServer(Resources server, ServerTls tls, List<Listener> listeners) {
+    this.server = server;
+    this.tls = tls;
+    this.listeners = listeners;
+    this.places = new Quota(server.config().connections());
+  }
+
+  /** Starts a server with the machine's own clock and threads. */
+  public static NbdServer start(NbdServerConfig config, NbdExports exports) throws IOException {
+    return start(config, exports, Optional.empty(), Env.system());
+  }
+
+  /**
+   * Starts a server.
+   *
+   * @throws IOException if an address cannot be listened on, or the TLS files cannot be used; then
+   *     nothing was started
+   */
+  public static NbdServer start(NbdServerConfig config, NbdExports exports, Env env)
+      throws IOException {
+    return start(config, exports, Optional.empty(), env);
+  }
+
+  /**
+   * As {@link #start(NbdServerConfig, NbdExports, Env)}.
+   *
+   * @param fences decides which clients may use the only export; without it, all may
+   */
+  public static NbdServer start(
+      NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env)
+      throws IOException {
+    return start(config, exports, fences, env, SharedReader.usuallyMany());
+  }
+
+  /**
+   * As {@link #start(NbdServerConfig, NbdExports, Optional, Env)}.
+   *
+   * @param many busy connections that are read together
+   */
+  static NbdServer start(
+      NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env, int many)
+      throws IOException {
+    ServerTls tls = new ServerTls(config.tls());
+    List<Listener> listeners = Listener.openAll(config.addresses(), config.allowed());
+    try {
+      return start(config, exports, fences, env, many, tls, listeners);
+    } catch (IOException | RuntimeException | Error e) {
+      for (Listener listener : listeners) {
+        try {
+          listener.close();
+        } catch (IOException inVain) {
+          e.addSuppressed(inVain);
+        }
+      }
+      throw e;
+    }
+  }
+
+  private static NbdServer start(
+      NbdServerConfig config,
+      NbdExports exports,
+      Optional<NodeFences> fences,
+      Env env,
+      int many,
+      ServerTls tls,
+      List<Listener> listeners)
+      throws IOException {
+    var watch = new ConnectionWatch(env);
+    var resources =
+        new Resources(
+            env,
+            config,
+            exports,
+            AlignedBuffers.shared(),
+            new ByteBudget(config.inFlightBytes(), config.inFlightBytes() / 4),
+            new Quota(config.threads()),
+            watch,
+            new SharedReader(env, watch, config.connections(), many),
+            fences);
+    var server = new NbdServer(resources, tls, listeners);
+    env.io().execute(resources.watch());
+    env.io().execute(resources.reader()::run);
+    for (Listener listener : listeners) {
+      env.io()
+          .execute(() -> listener.acceptAll("nbd", env, socket -> server.admit(listener, socket)));
+    }
+    return server;
+  }
+
+  /** Where it listens, with the ports that the system has chosen. */
+  public List<Endpoint> addresses() {
+    return listeners.stream().map(Listener::address).toList();
+  }
+
+  /** Clients connected at the moment, those still in the handshake included. */
+  public int connections() {
+    return places.used();
+  }
+
+  /** Connections that are read by one thread at the moment. */
+  int readTogether() {
+    return server.reader().guests();
+  }
+
+  /** Bytes of payload in memory at the moment. */
+  public long bytesInFlight() {
+    return server.budget().used();
+  }
+
+  private void admit(Listener listener, SocketChannel socket) throws IOException {
+    String peer = listener.peer(socket);
+    Optional<String> refusal = Optional.empty();
+    Quota quota = places;
+    if (!places.tryTake()) {
+      String full =
+          "there are %d connections already, and no more are served at a time"
+              .formatted(server.config().connections());
+      LOG.log(Level.WARNING, "nbd {0}: refused, {1}", peer, full);
+      if (!turnedAway.tryTake()) {
+        socket.close();
+        return;
+      }
+      quota = turnedAway;
+      refusal = Optional.of(full);
+    }
+    Line line;
+    try {
+      line = new Line(socket, server.env().ticker());
+    } catch (IOException e) {
+      quota.give();
+      throw e;
+    }
+    var self = new Connection[1];
+    Quota taken = quota;
+    self[0] = new Connection(line, peer, tls, server, refusal, () -> ended(self[0], taken));
+    connections.add(self[0]);
+    try {
+      server.env().io().execute(self[0]);
+    } catch (RejectedExecutionException | OutOfMemoryError e) {
+      LOG.log(Level.WARNING, "nbd {0}: closed, no thread for it: {1}", peer, e.toString());
+      self[0].refuse();
+    }
+    if (closed) {
+      self[0].abort();
+    }
+  }
+
+  private void ended(Connection connection, Quota place) {
+    place.give();
+    synchronized (connections) {
+      connections.remove(connection);
+      connections.notifyAll();
+    }
+  }
+
+  /**
+   * Stops: no more connections are accepted, requests in flight are finished as far as {@link
+   * NbdServerConfig#drainLimit} allows, then every connection is closed. When it returns, the
+   * devices are not used any more. The exports stay as they are.
+   */
+  @Override
+  public void close() throws IOException {
+    closed = true;
+    for (Listener listener : listeners) {
+      listener.close();
+    }
+    List<Connection> all = List.copyOf(connections);
+    all.stream().filter(c -> c.session() == null).forEach(Connection::abort);
+    List<Session> sessions =
+        all.stream().map(Connection::session).filter(Objects::nonNull).toList();
+    try {
+      Export.endAll(sessions, server.config().drainLimit());
+      synchronized (connections) {
+        while (!connections.isEmpty()) {
+          connections.wait();
+        }
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      server.reader().close();
+      server.watch().stop();
+    }
+  }
+}

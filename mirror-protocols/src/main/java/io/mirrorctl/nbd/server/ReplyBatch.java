@@ -1,0 +1,184 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.common.primitives.ImmutableLongArray;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.net.Gathered;
+import io.mirrorctl.net.Outbox;
+import io.mirrorctl.net.Transport;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
+
+/**
+ * Replies on their way out, put together so that one write carries them all: short ones are encoded
+ * into one buffer, data leaves from where the device put it.
+ *
+ * <p>Threading: used by one thread at a time.
+ */
+final class ReplyBatch implements Outbox.Packing<Reply> {
+  /** The most that one reply needs here: the chunk headers of a sparse read. */
+  private static final int SHORT_BYTES = 4096;
+
+  private static final int MOST_TEXT = 512;
+
+  private final Headers headers;
+  private final int contextId;
+  private final Gathered out;
+
+  /** Where {@link #out} takes short things. */
+  private final ByteBuffer staging;
+
+  /**
+   * @param headers that were agreed on
+   * @param contextId of base:allocation
+   */
+  ReplyBatch(Headers headers, int contextId, AlignedBuffers memory) {
+    this.out = new Gathered(memory);
+    this.staging = out.staging();
+    this.headers = headers;
+    this.contextId = contextId;
+  }
+
+  @Override
+  public boolean hasRoom() {
+    return out.hasRoom(SHORT_BYTES, ZeroRuns.MOST_RUNS);
+  }
+
+  @Override
+  public void add(Reply reply) {
+    switch (reply) {
+      case Reply.Done done -> done(done.request());
+      case Reply.Failed failed -> failed(failed);
+      case Reply.Data data -> data(data);
+      case Reply.Status status -> status(status);
+    }
+  }
+
+  @Override
+  public long bytes() {
+    return out.bytes();
+  }
+
+  @Override
+  public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+    return out.writeTo(transport, mayWait);
+  }
+
+  @Override
+  public void clear() {
+    out.clear();
+  }
+
+  @Override
+  public void close() {
+    out.close();
+  }
+
+  private void done(Request request) {
+    if (headers == Headers.EXTENDED
+        || (headers == Headers.STRUCTURED && request.type() == Nbd.CMD_READ)) {
+      chunk(staging, request, Nbd.REPLY_FLAG_DONE, Nbd.REPLY_TYPE_NONE, 0);
+    } else {
+      simple(staging, request, 0);
+    }
+  }
+
+  private void failed(Reply.Failed failed) {
+    RequestError fault = failed.fault();
+    if (!headers.haveChunks()) {
+      simple(staging, failed.request(), fault.error());
+      return;
+    }
+    byte[] text = shortened(fault.text());
+    chunk(
+        staging,
+        failed.request(),
+        Nbd.REPLY_FLAG_DONE,
+        Nbd.REPLY_TYPE_ERROR,
+        Integer.BYTES + Short.BYTES + text.length);
+    staging.putInt(fault.error()).putShort((short) text.length).put(text);
+  }
+
+  private void data(Reply.Data data) {
+    Request request = data.request();
+    ByteBuffer payload = data.payload();
+    if (!headers.haveChunks()) {
+      simple(staging, request, 0);
+      out.addData(payload);
+      return;
+    }
+    var runs = data.runs();
+    for (int i = 0; i < runs.size(); i++) {
+      Reply.Run run = runs.get(i);
+      int flags = i == runs.size() - 1 ? Nbd.REPLY_FLAG_DONE : 0;
+      long offset = request.offset() + run.start();
+      if (run.zero()) {
+        hole(request, flags, offset, run.length());
+      } else {
+        chunk(staging, request, flags, Nbd.REPLY_TYPE_OFFSET_DATA, Long.BYTES + run.length());
+        staging.putLong(offset);
+        out.addData(runs.size() == 1 ? payload : payload.slice(run.start(), run.length()));
+      }
+    }
+  }
+
+  private void hole(Request request, int flags, long offset, int length) {
+    chunk(staging, request, flags, Nbd.REPLY_TYPE_OFFSET_HOLE, Long.BYTES + Integer.BYTES);
+    staging.putLong(offset).putInt(length);
+  }
+
+  private void status(Reply.Status status) {
+    ImmutableLongArray descriptors = status.descriptors();
+    boolean extended = headers == Headers.EXTENDED;
+    int payload =
+        extended
+            ? 2 * Integer.BYTES + descriptors.length() * Long.BYTES
+            : Integer.BYTES + descriptors.length() * Integer.BYTES;
+    int bytes = payload + Nbd.EXTENDED_REPLY_BYTES;
+    boolean isShort = bytes <= SHORT_BYTES;
+    ByteBuffer part = isShort ? staging : ByteBuffer.allocate(bytes);
+    int type = extended ? Nbd.REPLY_TYPE_BLOCK_STATUS_EXT : Nbd.REPLY_TYPE_BLOCK_STATUS;
+    chunk(part, status.request(), Nbd.REPLY_FLAG_DONE, type, payload);
+    part.putInt(contextId);
+    if (extended) {
+      part.putInt(descriptors.length() / 2);
+      descriptors.forEach(part::putLong);
+    } else {
+      descriptors.forEach(number -> part.putInt((int) number));
+    }
+    if (!isShort) {
+      out.addData(part.flip());
+    }
+  }
+
+  private static void simple(ByteBuffer into, Request request, int error) {
+    into.putInt(Nbd.SIMPLE_REPLY_MAGIC).putInt(error).putLong(request.cookie());
+  }
+
+  private void chunk(ByteBuffer into, Request request, int flags, int type, int length) {
+    boolean extended = headers == Headers.EXTENDED;
+    into.putInt(extended ? Nbd.EXTENDED_REPLY_MAGIC : Nbd.STRUCTURED_REPLY_MAGIC)
+        .putShort((short) flags)
+        .putShort((short) type)
+        .putLong(request.cookie());
+    if (extended) {
+      into.putLong(request.offset()).putLong(length);
+    } else {
+      into.putInt(length);
+    }
+  }
+
+  private static byte[] shortened(String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    if (bytes.length <= MOST_TEXT) {
+      return bytes;
+    }
+    int end = MOST_TEXT;
+    while ((bytes[end] & 0xc0) == 0x80) {
+      end--;
+    }
+    return Arrays.copyOf(bytes, end);
+  }
+}

@@ -1,0 +1,254 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.Input;
+import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Takes requests from the stream. What fails by its header costs no memory: its payload is read
+ * past, so that the stream stays in step.
+ *
+ * <p>Threading: used by one thread at a time. Blocks while the connection or the whole server has
+ * as much payload in memory as it may have.
+ */
+final class RequestReader {
+  /** A refused write is read past up to so many times the largest allowed one. */
+  private static final int SKIPPABLE = 4;
+
+  private final Input input;
+  private final Headers headers;
+  private final Rules rules;
+  private final AlignedBuffers memory;
+  private final ByteBudget.Share share;
+  private final Patience patience;
+  private final DiskClient client;
+
+  /** Whether somebody relies on {@link #awaitsRest}. */
+  private boolean awaited;
+
+  /**
+   * @param patience with a request that has begun to arrive
+   */
+  RequestReader(
+      Input input,
+      Headers headers,
+      Rules rules,
+      AlignedBuffers memory,
+      ByteBudget.Share share,
+      Patience patience,
+      DiskClient client) {
+    this.input = input;
+    this.headers = headers;
+    this.rules = rules;
+    this.memory = memory;
+    this.share = share;
+    this.patience = patience;
+    this.client = client;
+  }
+
+  /** Whether another request, or its beginning, has arrived. */
+  boolean moreArrived() {
+    return input.buffered() > 0;
+  }
+
+  /**
+   * The next request; null if the stream ended before it.
+   *
+   * @throws ProtocolViolation if what came is no request
+   */
+  @Nullable Request next() throws IOException, InterruptedException {
+    if (input.buffered() < headers.requestBytes() && !awaitHeader()) {
+      return null;
+    }
+    return take(true);
+  }
+
+  /** The next request, if all of it is here and memory for it, too; else null. */
+  @Nullable Request tryNext() throws IOException, InterruptedException {
+    if (!input.has(headers.requestBytes())) {
+      return null;
+    }
+    int whole = bytes();
+    return whole > 0 && input.has(whole) ? take(false) : null;
+  }
+
+  /**
+   * Whether the beginning of a request has arrived, and {@link #tryNext} will do for it as soon as
+   * the rest is here. From then on the client has to send that in time.
+   */
+  boolean awaitsRest() {
+    int arrived = input.buffered();
+    boolean awaits =
+        arrived > 0
+            && arrived < (arrived < headers.requestBytes() ? headers.requestBytes() : bytes());
+    if (awaits && !awaited) {
+      awaited = true;
+      patience.begin(0);
+    }
+    return awaits;
+  }
+
+  /** The length of the request whose header is in the buffer; 0 if it is none or does not fit. */
+  private int bytes() {
+    ByteBuffer header = input.bytes();
+    int begin = header.position();
+    long payload = payload(header, begin);
+    int headerBytes = headers.requestBytes();
+    return header.getInt(begin) == magic()
+            && payload >= 0
+            && payload <= Input.BUFFER_BYTES - headerBytes
+        ? headerBytes + (int) payload
+        : 0;
+  }
+
+  /**
+   * Takes the request whose header is in the buffer.
+   *
+   * @param mayWait else it stays there if there is no memory for it now
+   */
+  private @Nullable Request take(boolean mayWait) throws IOException, InterruptedException {
+    if (awaited) {
+      awaited = false;
+      patience.end();
+    }
+    ByteBuffer header = input.bytes();
+    int begin = header.position();
+    int magic = header.getInt();
+    boolean extended = headers == Headers.EXTENDED;
+    if (magic != magic()) {
+      throw new ProtocolViolation("0x%08x where a request should begin".formatted(magic));
+    }
+    long payload = payload(header, begin);
+    int flags = Short.toUnsignedInt(header.getShort());
+    int type = Short.toUnsignedInt(header.getShort());
+    var request =
+        new Request(
+            extended && type == Nbd.CMD_WRITE ? flags & ~Nbd.CMD_FLAG_PAYLOAD_LEN : flags,
+            type,
+            header.getLong(),
+            header.getLong(),
+            length(header, begin + 24));
+    header.position(begin + headers.requestBytes());
+    if (type == Nbd.CMD_DISC) {
+      return request;
+    }
+    RequestError fault = rules.check(request);
+    if (fault != null) {
+      if (payload != 0) {
+        skip(payload);
+      }
+      return request.refused(fault);
+    }
+    int bytes = memoryOf(request);
+    if (bytes == 0) {
+      return request;
+    }
+    int reserved = AlignedBuffers.sizeFor(bytes);
+    if (!share.tryTake(reserved)) {
+      if (!mayWait) {
+        header.position(begin);
+        return null;
+      }
+      share.take(reserved);
+    }
+    return request.type() == Nbd.CMD_WRITE
+        ? write(request, reserved)
+        : request.holding(null, reserved);
+  }
+
+  private int magic() {
+    return headers == Headers.EXTENDED ? Nbd.EXTENDED_REQUEST_MAGIC : Nbd.REQUEST_MAGIC;
+  }
+
+  /**
+   * Bytes of data after the header that begins there; unsigned. Writes have some even without the
+   * flag that extended headers ask for: QEMU leaves it out.
+   */
+  private long payload(ByteBuffer header, int at) {
+    boolean hasPayload =
+        header.getShort(at + 6) == Nbd.CMD_WRITE
+            || (headers == Headers.EXTENDED
+                && (header.getShort(at + 4) & Nbd.CMD_FLAG_PAYLOAD_LEN) != 0);
+    return hasPayload ? length(header, at + 24) : 0;
+  }
+
+  private long length(ByteBuffer header, int at) {
+    return headers == Headers.EXTENDED
+        ? header.getLong(at)
+        : Integer.toUnsignedLong(header.getInt(at));
+  }
+
+  private static int memoryOf(Request request) {
+    return switch (request.type()) {
+      case Nbd.CMD_WRITE, Nbd.CMD_READ -> (int) request.length();
+      case Nbd.CMD_CACHE -> (int) Math.min(request.length(), Commands.CACHE_STEP);
+      default -> 0;
+    };
+  }
+
+  private boolean awaitHeader() throws IOException {
+    if (!input.await(1)) {
+      return false;
+    }
+    if (input.buffered() < headers.requestBytes()) {
+      patience.begin(0);
+      input.require(headers.requestBytes());
+      patience.end();
+    }
+    return true;
+  }
+
+  private Request write(Request request, int reserved) throws IOException {
+    int length = (int) request.length();
+    ByteBuffer payload = null;
+    boolean complete = false;
+    try {
+      payload = memoryFor(length);
+      if (payload == null) {
+        skip(length);
+        return request.refused(RequestError.outOfMemory(client));
+      }
+      if (input.buffered() < length) {
+        patience.begin(length);
+        input.readFully(payload);
+        patience.end();
+      } else {
+        input.readFully(payload);
+      }
+      complete = true;
+      return request.holding(payload.flip(), reserved);
+    } finally {
+      if (!complete) {
+        share.give(reserved);
+        if (payload != null) {
+          memory.release(payload);
+        }
+      }
+    }
+  }
+
+  private @Nullable ByteBuffer memoryFor(int length) {
+    try {
+      return memory.acquire(length);
+    } catch (OutOfMemoryError e) {
+      return null;
+    }
+  }
+
+  private void skip(long length) throws IOException {
+    if (Long.compareUnsigned(length, (long) SKIPPABLE * rules.maxRequest()) > 0) {
+      throw new ProtocolViolation(
+          "a request with %s bytes of data".formatted(Long.toUnsignedString(length)));
+    }
+    patience.begin(length);
+    input.skip(length);
+    patience.end();
+  }
+}

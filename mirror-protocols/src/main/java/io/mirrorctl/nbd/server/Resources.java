@@ -1,0 +1,39 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.ConnectionTerms;
+import io.mirrorctl.net.ConnectionWatch;
+import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.SharedReader;
+import java.util.Optional;
+
+/**
+ * What the connections of one server share.
+ *
+ * @param fences which clients may use the export, on a server of one disk
+ */
+record Resources(
+    Env env,
+    NbdServerConfig config,
+    NbdExports exports,
+    AlignedBuffers memory,
+    ByteBudget budget,
+    Quota extraThreads,
+    ConnectionWatch watch,
+    SharedReader reader,
+    Optional<NodeFences> fences) {
+
+  /** Of a connection to this device. */
+  ConnectionTerms terms(BlockDevice device) {
+    return new ConnectionTerms(
+        env,
+        watch,
+        Optional.of(reader.of(device)),
+        extraThreads,
+        config.requestsPerConnection(),
+        config.stallLimit());
+  }
+}

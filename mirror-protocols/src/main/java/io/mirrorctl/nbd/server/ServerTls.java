@@ -1,0 +1,121 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.net.Line;
+import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.net.TlsContexts;
+import io.mirrorctl.net.TlsLines;
+import io.mirrorctl.net.Transport;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.BasicFileAttributes;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLEngine;
+import javax.net.ssl.SSLException;
+
+/**
+ * The server's side of TLS. Its files are read again when they have changed, so that certificates
+ * can be renewed under a running server; files that cannot be used are reported in the log, and the
+ * last good ones stay in force.
+ *
+ * <p>Threading: any thread.
+ */
+final class ServerTls {
+  private static final System.Logger LOG = System.getLogger(ServerTls.class.getName());
+
+  private final NbdTls settings;
+
+  private List<String> stamps;
+  private SSLContext context;
+
+  /**
+   * Reads the files, if TLS is offered.
+   *
+   * @throws IOException naming the file and what is wrong with it
+   */
+  ServerTls(NbdTls settings) throws IOException {
+    this.settings = settings;
+    if (offered()) {
+      stamps = look();
+      context = read();
+    }
+  }
+
+  boolean offered() {
+    return settings.mode() != NbdTls.Mode.OFF;
+  }
+
+  /** Whether nothing else is served. */
+  boolean required() {
+    return settings.mode() == NbdTls.Mode.REQUIRE;
+  }
+
+  /**
+   * Shakes hands on a line on which the client has been asked to begin.
+   *
+   * @throws ProtocolViolation if it does not come to an agreement
+   */
+  Transport accept(Line line) throws IOException {
+    SSLContext from = context();
+    SSLEngine engine = from.createSSLEngine();
+    engine.setUseClientMode(false);
+    engine.setEnabledProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
+    engine.setNeedClientAuth(settings.clientAuthority().isPresent());
+    try {
+      return TlsLines.accept(line, from, engine);
+    } catch (SSLException e) {
+      throw new ProtocolViolation("TLS: " + e.getMessage());
+    }
+  }
+
+  /** For a connection that begins now. */
+  private synchronized SSLContext context() {
+    List<String> now = look();
+    if (!now.equals(stamps)) {
+      stamps = now;
+      try {
+        context = read();
+        LOG.log(
+            Level.INFO,
+            "{0} and its key have changed, and are in use now",
+            settings.certificates().orElseThrow());
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING,
+            "{0}; NBD clients are still shown the certificate from before",
+            e.getMessage());
+      }
+    }
+    return context;
+  }
+
+  private SSLContext read() throws IOException {
+    return TlsContexts.server(
+        settings.certificates().orElseThrow(),
+        settings.key().orElseThrow(),
+        settings.clientAuthority());
+  }
+
+  /** What differs when a file has been written or replaced. */
+  private List<String> look() {
+    return Stream.of(settings.certificates(), settings.key(), settings.clientAuthority())
+        .flatMap(Optional::stream)
+        .map(ServerTls::stamp)
+        .collect(ImmutableList.toImmutableList());
+  }
+
+  private static String stamp(Path file) {
+    try {
+      var attributes = Files.readAttributes(file, BasicFileAttributes.class);
+      return attributes.lastModifiedTime() + " " + attributes.size() + " " + attributes.fileKey();
+    } catch (IOException e) {
+      return "cannot be read";
+    }
+  }
+}

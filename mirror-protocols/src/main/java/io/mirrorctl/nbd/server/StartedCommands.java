@@ -1,0 +1,130 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.nbd.Nbd;
+import java.nio.ByteBuffer;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * Begins reads and writes on the device, many with one {@link Batch#submit}, without a thread that
+ * waits for each.
+ *
+ * <p>Threading: safe from any thread.
+ */
+final class StartedCommands {
+  /** Longer ones are few, and a thread for each costs little beside them. */
+  private static final int LONGEST = 128 << 10;
+
+  private final BlockDevice device;
+  private final Commands commands;
+  private final AlignedBuffers memory;
+  private final BooleanSupplier mayBegin;
+  private final Consumer<Request> undone;
+  private final Consumer<Reply> done;
+
+  /**
+   * @param mayBegin whether writes may still begin
+   * @param undone called with requests that are to be executed by a thread, after all
+   * @param done called with the others' replies; neither may be kept
+   */
+  StartedCommands(
+      BlockDevice device,
+      Commands commands,
+      AlignedBuffers memory,
+      BooleanSupplier mayBegin,
+      Consumer<Request> undone,
+      Consumer<Reply> done) {
+    this.device = device;
+    this.commands = commands;
+    this.memory = memory;
+    this.mayBegin = mayBegin;
+    this.undone = undone;
+    this.done = done;
+  }
+
+  /** Begins a request with the next submit; false if a thread has to execute it. */
+  boolean start(Request request, Batch batch) {
+    boolean plain =
+        request.fault() == null
+            && request.length() > 0
+            && request.length() <= LONGEST
+            && (request.flags() & ~(Nbd.CMD_FLAG_FUA | Nbd.CMD_FLAG_DF)) == 0;
+    if (!plain) {
+      return false;
+    }
+    return switch (request.type()) {
+      case Nbd.CMD_READ -> read(request, batch);
+      case Nbd.CMD_WRITE -> write(request, batch);
+      default -> false;
+    };
+  }
+
+  private boolean write(Request request, Batch batch) {
+    return device.start(batch, request.offset(), request.payload(), new Write(request));
+  }
+
+  /** It may have to wait before it begins. */
+  private final class Write extends Transfer.Write {
+    private final Request request;
+
+    private Write(Request request) {
+      super(request.has(Nbd.CMD_FLAG_FUA));
+      this.request = request;
+    }
+
+    @Override
+    public boolean mayBegin() {
+      return mayBegin.getAsBoolean();
+    }
+
+    @Override
+    public void ended(Outcome outcome) {
+      if (isKnown(outcome)) {
+        memory.release(request.payload());
+        done.accept(reply(request, outcome, new Reply.Done(request)));
+      } else {
+        undone.accept(request);
+      }
+    }
+  }
+
+  private boolean read(Request request, Batch batch) {
+    ByteBuffer payload = memory.acquire((int) request.length());
+    boolean started =
+        device.start(
+            batch,
+            request.offset(),
+            payload,
+            Transfer.read(outcome -> {
+              if (outcome.equals(Transfer.Outcome.DONE)) {
+                done.accept(commands.data(request, payload));
+                return;
+              }
+              memory.release(payload);
+              if (isKnown(outcome)) {
+                done.accept(reply(request, outcome, null));
+              } else {
+                undone.accept(request);
+              }
+            }));
+    if (!started) {
+      memory.release(payload);
+    }
+    return started;
+  }
+
+  private static boolean isKnown(Transfer.Outcome outcome) {
+    return outcome.equals(Transfer.Outcome.DONE) || outcome instanceof Transfer.Failed;
+  }
+
+  private Reply reply(Request request, Transfer.Outcome outcome, Reply success) {
+    return outcome instanceof Transfer.Failed(DeviceException cause)
+        ? commands.failed(request, cause)
+        : success;
+  }
+}

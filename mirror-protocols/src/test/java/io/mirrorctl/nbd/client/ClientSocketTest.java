@@ -1,0 +1,55 @@
+package io.mirrorctl.nbd.client;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.Endpoint;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import org.junit.jupiter.api.Test;
+
+class ClientSocketTest {
+  private static final int REMOTE = 2;
+  private static final int STATE = 3;
+  private static final int TIMER = 5;
+
+  /** What the kernel's tables call a connection that is not over. */
+  private static final String ESTABLISHED = "01";
+
+  /** What they call the timer of keepalive. */
+  private static final int KEEPALIVE = 2;
+
+  private static final int TICKS_A_SECOND = 100;
+
+  /** Else a server whose host has lost its power is there for hours. */
+  @Test
+  void aSilentServerIsAskedAfterSecondsWhetherItIsThere() throws IOException {
+    try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+        var _ =
+            ClientSocket.connect(
+                new Endpoint.Tcp("127.0.0.1", server.getLocalPort()),
+                Deadline.in(Duration.ofSeconds(10), Env.system().ticker()))) {
+      String[] timer = timerOfConnectionTo(server.getLocalPort()).split(":", 2);
+      assertThat(Integer.parseInt(timer[0], 16)).isEqualTo(KEEPALIVE);
+      assertThat(Long.parseLong(timer[1], 16)).isLessThanOrEqualTo(5 * TICKS_A_SECOND);
+    }
+  }
+
+  /** Its kind, and when it ends. */
+  private static String timerOfConnectionTo(int port) throws IOException {
+    for (String table : new String[] {"tcp", "tcp6"}) {
+      for (String line : Files.readAllLines(Path.of("/proc/self/net", table))) {
+        String[] columns = line.strip().split(" +", -1);
+        if (columns[REMOTE].endsWith(":%04X".formatted(port))
+            && columns[STATE].equals(ESTABLISHED)) {
+          return columns[TIMER];
+        }
+      }
+    }
+    throw new IOException("there is no connection to port " + port);
+  }
+}

@@ -1,0 +1,160 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockDeviceContract;
+import io.mirrorctl.core.block.StartingDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.server.TestServer;
+import java.io.Closeable;
+import java.io.RandomAccessFile;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Nested;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.RegisterExtension;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The device keeps its contract over every server there is. */
+class NbdDeviceContractTest {
+  /** What the suites have in common: a server that ends after each test. */
+  abstract static class OverAServer extends BlockDeviceContract {
+    @TempDir Path dir;
+    private Closeable server;
+
+    /** Behind the suite, which closes the device. */
+    @RegisterExtension
+    final AfterEachCallback stopTheServer =
+        _ -> {
+          if (server != null) {
+            server.close();
+          }
+        };
+
+    BlockDevice connect(ForeignServer process, NbdClientConfig config) throws Exception {
+      server = process;
+      return NbdDevice.connect(process.uri(), config, Env.system());
+    }
+
+    BlockDevice connect(FakeServer fake) throws Exception {
+      server = fake;
+      return NbdDevice.connect(fake.uri(), NbdClientConfig.DEFAULT, Env.system());
+    }
+
+    BlockDevice connect(TestServer own, int connections) throws Exception {
+      server = own;
+      return NbdDevice.connect(
+          NbdUri.parse(own.uri("disk")),
+          NbdClientConfig.DEFAULT.withConnections(connections),
+          Env.system());
+    }
+
+    Path file() throws Exception {
+      Path file = dir.resolve("disk");
+      try (var disk = new RandomAccessFile(file.toFile(), "rw")) {
+        disk.setLength(BYTES + 512);
+      }
+      return file;
+    }
+  }
+
+  @Nested
+  class OverNbdkitInMemory extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(ForeignServer.nbdkit(dir, "memory", "64M"), NbdClientConfig.DEFAULT);
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverFourConnectionsToNbdkit extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(
+          ForeignServer.nbdkit(dir, "memory", "64M"), NbdClientConfig.DEFAULT.withConnections(4));
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverQemuNbdByTcp extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(
+          ForeignServer.qemuNbd(dir, "nbd", "--discard=unmap", file().toString()),
+          NbdClientConfig.DEFAULT);
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverTheQemuStorageDaemon extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(ForeignServer.storageDaemon(dir, file()), NbdClientConfig.DEFAULT);
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverAServerWithSimpleRepliesOnly extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      var fake = new FakeServer(dir, new SimDisk("disk", BYTES));
+      fake.structured = false;
+      fake.knowsGo = false;
+      fake.handshakeFlags = Nbd.FLAG_FIXED_NEWSTYLE;
+      fake.flags = Nbd.FLAG_HAS_FLAGS | Nbd.FLAG_SEND_FLUSH;
+      return connect(fake);
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverAServerThatSendsChunksOutOfOrder extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(new FakeServer(dir, new SimDisk("disk", BYTES)));
+    }
+  }
+
+  @Nested
+  class OverOurOwnServer extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(TestServer.start().with("disk", new SimDisk("disk", BYTES)), 1);
+    }
+  }
+
+  /** Where nobody waits in the device. */
+  @Nested
+  class ByTransfersToOurOwnServer extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return new StartingDevice(
+          connect(TestServer.start().with("disk", new SimDisk("disk", BYTES)), 1));
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class ByTransfersToNbdkit extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return new StartingDevice(
+          connect(ForeignServer.nbdkit(dir, "memory", "64M"), NbdClientConfig.DEFAULT));
+    }
+  }
+
+  @Nested
+  @Tag("proof")
+  class OverThreeConnectionsToOurOwnServer extends OverAServer {
+    @Override
+    protected BlockDevice open() throws Exception {
+      return connect(TestServer.start().with("disk", new SimDisk("disk", BYTES, 4096)), 3);
+    }
+  }
+}

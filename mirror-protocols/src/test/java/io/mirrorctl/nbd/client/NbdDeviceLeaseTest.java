@@ -1,0 +1,70 @@
+package io.mirrorctl.nbd.client;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.IoLease;
+import io.mirrorctl.core.block.LeasedDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.nbd.Nbd;
+import java.util.concurrent.Future;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+
+/** What a server gets of a node that stands still in the middle of a request. */
+class NbdDeviceLeaseTest extends FakeServerSetup {
+  private final Lease lease = new Lease();
+
+  private static final class Lease implements IoLease {
+    private volatile boolean over;
+
+    @Override
+    public void await() throws DeviceException {
+      if (over) {
+        throw new DeviceException(IoFailure.CLOSED, "the lease is over");
+      }
+    }
+
+    @Override
+    public boolean isValid() {
+      return !over;
+    }
+
+    @Override
+    public void late(String name, SectorRange range) {}
+  }
+
+  @Test
+  void noFurtherPartOfALongRangeIsSentWhenTheLeaseHasEnded() throws Exception {
+    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_WRITE_ZEROES;
+    connect();
+    server.script =
+        (_, _) -> {
+          lease.over = true;
+          return false;
+        };
+    var leased = new LeasedDevice(device, lease);
+    fails(IoFailure.CLOSED, () -> leased.writeZeroes(0, SIZE, WriteOption.NONE));
+    assertThat(server.requests()).hasSize(1);
+  }
+
+  @Test
+  void whatWaitsForAConnectionIsNotSentWhenTheLeaseHasEnded() throws Exception {
+    connect();
+    server.crash();
+    awaitConnection(NbdStatus.Connection.RECONNECTING);
+    var leased = new LeasedDevice(device, lease);
+    Future<Void> write =
+        start(() -> {
+          leased.write(0, filled(7), WriteOption.NONE);
+          return null;
+        });
+    Awaitility.await().until(leased::isUnderWay);
+    lease.over = true;
+    server.start();
+    failure(write, IoFailure.CLOSED, "the lease is over");
+    assertThat(server.requests()).isEmpty();
+  }
+}

@@ -1,0 +1,274 @@
+package io.mirrorctl.nbd.client;
+
+import static io.mirrorctl.nbd.FencedServer.node;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FencingDevice.Fence;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.nbd.FencedServer;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** When the connection is back, another disk is served at its address. */
+@Tag("safety")
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class NbdDeviceOtherDiskTest {
+  private static final int BLOCK = 512;
+  private static final NbdClientConfig ALONE = NbdClientConfig.DEFAULT.as("host a");
+  private static final NbdClientConfig SHARED = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
+
+  @TempDir Path directory;
+  private SimDisk own;
+  private SimDisk other;
+  private NbdDevice device;
+
+  @BeforeEach
+  void mark() throws IOException {
+    own = new SimDisk("own", 8 << 20);
+    other = new SimDisk("other", 8 << 20);
+    own.write(0, block(1), WriteOption.ONLY_DURABLE);
+    other.write(0, block(2), WriteOption.ONLY_DURABLE);
+    other.clearLog();
+  }
+
+  @AfterEach
+  void close() {
+    if (device != null) {
+      device.close();
+    }
+  }
+
+  private static ByteBuffer block(int first) {
+    return ByteBuffer.allocate(BLOCK).put(0, (byte) first);
+  }
+
+  private static int first(BlockDevice disk) throws IOException {
+    ByteBuffer into = ByteBuffer.allocate(BLOCK);
+    disk.read(0, into);
+    return into.get(0);
+  }
+
+  private void connect(NbdUri uri, NbdClientConfig config) throws IOException {
+    device = NbdDevice.connect(uri, config, Env.system());
+    device.admitBy(disk -> {
+      int found = first(disk);
+      if (found != 1) {
+        throw new DeviceException(IoFailure.GONE, "it is disk " + found);
+      }
+    });
+  }
+
+  private CompletableFuture<Void> write(int block) {
+    return CompletableFuture.runAsync(() -> {
+      try {
+        device.write((long) block * BLOCK, block(7), WriteOption.NONE);
+      } catch (IOException e) {
+        throw new IllegalStateException(e);
+      }
+    });
+  }
+
+  private void awaitRefusal() {
+    Awaitility.await().until(() -> device.status().trouble().contains("it is disk 2"));
+    assertThat(device.isConnected()).isFalse();
+  }
+
+  private void assertOnlyRead(SimDisk disk) {
+    assertThat(disk.log())
+        .isNotEmpty()
+        .allMatch(done -> done.operation().kind() == SimOperation.Kind.READ);
+  }
+
+  // ---- servers that do not ask who their clients are
+
+  @Test
+  void requestsWaitForTheRightDisk() throws Exception {
+    try (var server = new FakeServer(directory, own)) {
+      connect(server.uri(), NbdClientConfig.DEFAULT);
+      var sent = new CountDownLatch(1);
+      server.script =
+          (request, _) -> {
+            sent.countDown();
+            return true;
+          };
+      CompletableFuture<Void> underWay = write(1);
+      sent.await();
+      server.crash();
+      server.disk = other;
+      server.script = (_, _) -> false;
+      server.start();
+      awaitRefusal();
+      CompletableFuture<Void> later = write(2);
+      int before = server.accepted();
+      Awaitility.await().until(() -> server.accepted() > before + 2);
+
+      assertThat(underWay).isNotDone();
+      assertThat(later).isNotDone();
+      assertOnlyRead(other);
+      server.crash();
+      server.disk = own;
+      server.start();
+      underWay.join();
+      later.join();
+      assertThat(own.peek(BLOCK, 1)).containsExactly(7);
+      assertThat(own.peek(2 * BLOCK, 1)).containsExactly(7);
+    }
+  }
+
+  @Test
+  void requestsFailAsInAnyOutageAndSayWhatIsThere() throws Exception {
+    try (var server = new FakeServer(directory, own)) {
+      connect(server.uri(), ALONE.withRetryLimit(Duration.ofMillis(300)));
+      server.disk = other;
+      server.dropConnections();
+      awaitRefusal();
+      assertThatExceptionOfType(DeviceException.class)
+          .isThrownBy(() -> device.write(0, block(7), WriteOption.NONE))
+          .withMessageContaining("no working connection for 0.3 s: it is disk 2")
+          .matches(e -> e.failure() == IoFailure.GONE);
+      assertOnlyRead(other);
+    }
+  }
+
+  @Test
+  void eachOfSeveralConnectionsIsChecked() throws Exception {
+    try (var server = new FakeServer(directory, own)) {
+      server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
+      connect(server.uri(), NbdClientConfig.DEFAULT.withConnections(3));
+      server.requests().clear();
+      server.dropConnections();
+      Awaitility.await().until(() -> device.status().reconnects() == 1);
+      assertThat(server.requests()).hasSize(3).allMatch(r -> r.command() == Nbd.CMD_READ);
+    }
+  }
+
+  @Test
+  void aServerThatDoesNotAnswerTheQuestionHoldsNobodyUp() throws Exception {
+    try (var server = new FakeServer(directory, own)) {
+      connect(
+          server.uri(),
+          NbdClientConfig.DEFAULT.withTimeouts(Duration.ofMillis(500), Duration.ofHours(1)));
+      var asked = new CountDownLatch(2);
+      server.script =
+          (_, _) -> {
+            asked.countDown();
+            return true;
+          };
+      server.dropConnections();
+      asked.await(); // so the first one was given up
+      device.close();
+    }
+  }
+
+  // ---- disk servers
+
+  /** A disk server in a directory of its own, found at the device's address. */
+  private FencedServer serve(String name, SimDisk disk) throws IOException {
+    Path home = Files.createDirectories(directory.resolve(name));
+    FencedServer server = new FencedServer(home, disk).start();
+    Files.deleteIfExists(directory.resolve("socket"));
+    Files.createSymbolicLink(directory.resolve("socket"), home.resolve("socket"));
+    return server;
+  }
+
+  private NbdUri address() {
+    return NbdUri.parse("nbd+unix:///disk?socket=" + directory.resolve("socket"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void anotherDisksServerKeepsNothingOfTheVisit(boolean shared) throws Exception {
+    FencedServer right = serve("right", own);
+    connect(address(), shared ? SHARED : ALONE);
+    right.close();
+    try (FencedServer wrong = serve("wrong", other)) {
+      CompletableFuture<Void> waiting = write(1);
+      awaitRefusal();
+      assertThat(waiting).isNotDone();
+      assertOnlyRead(other);
+      assertThat(wrong.state).doesNotExist();
+      try (NbdDevice owner =
+          NbdDevice.connect(wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), Env.system())) {
+        owner.write(0, block(2), WriteOption.NONE);
+      }
+      try (var _ = serve("right", own)) {
+        waiting.join();
+        assertThat(own.peek(BLOCK, 1)).containsExactly(7);
+        device.close();
+      }
+    }
+  }
+
+  @Test
+  void onlyTheRightDisksServerFences() throws Exception {
+    FencedServer right = serve("right", own);
+    connect(address(), SHARED);
+    right.close();
+    try (FencedServer wrong = serve("wrong", other)) {
+      assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.BEFORE_USE);
+      awaitRefusal();
+      assertThat(wrong.state).doesNotExist();
+    }
+    try (FencedServer back = serve("right", own)) {
+      assertThat(first(device)).isEqualTo(1);
+      assertThat(Files.readString(back.state)).as("told on the way").contains(" 2 7\n");
+      assertThat(device.fence(Map.of(3, 7L))).isEqualTo(Fence.DONE);
+      device.close();
+    }
+  }
+
+  /** The servers may change places after the device has looked. */
+  @Test
+  void aServerWithOtherStorageIsNotAskedToFence() throws Exception {
+    try (FencedServer server = serve("right", own)) {
+      Deadline deadline = Deadline.in(GiveUp.AFTER, Ticker.systemTicker());
+      ClientSocket socket = ClientSocket.connect(address().address(), deadline);
+      try {
+        assertThatExceptionOfType(DeviceException.class)
+            .isThrownBy(() ->
+                ClientHandshake.fence(
+                    socket,
+                    address(),
+                    NbdClientTls.DEFAULT,
+                    node(1, 6),
+                    List.of(node(2, 7)),
+                    Optional.of(new UUID(7, 8)),
+                    deadline))
+            .withMessageContaining("other storage");
+      } finally {
+        socket.abort();
+      }
+      assertThat(Files.readString(server.state)).doesNotContain(" 2 7\n");
+    }
+  }
+}

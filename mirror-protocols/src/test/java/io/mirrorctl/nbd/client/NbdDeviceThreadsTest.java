@@ -1,0 +1,61 @@
+package io.mirrorctl.nbd.client;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.server.TestServer;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** A process that has no thread to give for a while. */
+@Timeout(GiveUp.SECONDS)
+class NbdDeviceThreadsTest extends FakeServerSetup {
+  /** So many tasks get a thread before others are refused one. */
+  private final AtomicInteger before = new AtomicInteger(Integer.MAX_VALUE);
+
+  /** So many are refused then. */
+  private final AtomicInteger refusals = new AtomicInteger();
+
+  private Env scarce() {
+    Env system = Env.system();
+    return new Env(
+        system.ticker(),
+        system.wallClock(),
+        system.random(),
+        task -> {
+          if (before.getAndDecrement() <= 0 && refusals.getAndDecrement() > 0) {
+            throw new OutOfMemoryError("unable to create native thread, for the test");
+          }
+          system.io().execute(task);
+        },
+        system.timer());
+  }
+
+  @Test
+  void aServerIsFoundAgainOnceThereAreThreads() throws Exception {
+    device = NbdDevice.connect(server.uri(), NbdClientConfig.DEFAULT, scarce());
+    writeDurably(1, 7);
+    refusals.set(3);
+    before.set(0);
+    server.dropConnections();
+    assertThat(read(1)).isEqualTo(7);
+    assertThat(refusals.get()).isNotPositive();
+  }
+
+  @Test
+  void aDeviceThatCannotBeKeptLeavesNoConnection() throws Exception {
+    try (var real = TestServer.start().with("vol", disk())) {
+      before.set(1);
+      refusals.set(1);
+      var uri = NbdUri.parse(real.uri("vol"));
+      fails(
+          IoFailure.GONE, () -> NbdDevice.connect(uri, NbdClientConfig.DEFAULT, scarce()).close());
+      await().until(() -> real.server.connections() == 0);
+    }
+  }
+}

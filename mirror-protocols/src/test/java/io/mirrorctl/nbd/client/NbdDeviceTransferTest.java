@@ -1,0 +1,368 @@
+package io.mirrorctl.nbd.client;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.Submissions;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.Transfer.Outcome;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.Nbd;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** What becomes of requests that nobody waits for. */
+@Timeout(GiveUp.SECONDS)
+class NbdDeviceTransferTest extends FakeServerSetup {
+  private Submissions submissions;
+  private Batch batch;
+
+  @BeforeEach
+  void start() throws DeviceException {
+    submissions = Submissions.start(Env.system());
+    batch = submissions.batch();
+  }
+
+  @AfterEach
+  void close() {
+    submissions.close();
+  }
+
+  /** A write that is asked for leave, and waits for its end in the test. */
+  private class Write extends Transfer.Write {
+    private final CompletableFuture<Outcome> end = new CompletableFuture<>();
+    private final AtomicInteger asked = new AtomicInteger();
+    private volatile boolean allowed = true;
+
+    Write(boolean durable) {
+      super(durable);
+    }
+
+    @Override
+    public boolean mayBegin() {
+      asked.incrementAndGet();
+      return allowed;
+    }
+
+    /** Whoever hears of an end may want a lock, from behind which somebody asks the device. */
+    @Override
+    public void ended(Outcome outcome) {
+      try {
+        var _ = background.submit(() -> device.isInDoubt()).get(GiveUp.SECONDS, TimeUnit.SECONDS);
+      } catch (InterruptedException | ExecutionException | TimeoutException e) {
+        throw new AssertionError("a lock is held", e);
+      }
+      if (!end.complete(outcome)) {
+        throw new AssertionError("a transfer has ended twice");
+      }
+    }
+
+    Outcome await() throws Exception {
+      return end.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+    }
+
+    void failed(IoFailure kind, String words) throws Exception {
+      assertThat(await()).isInstanceOf(Transfer.Failed.class);
+      DeviceException cause = ((Transfer.Failed) await()).cause();
+      assertThat(cause).hasMessageContaining(words);
+      assertThat(cause.failure()).isEqualTo(kind);
+    }
+  }
+
+  private Write start(long block, int value) {
+    return start(block, value, new Write(false));
+  }
+
+  private Write start(long block, int value, Write write) {
+    assertThat(device.start(batch, block * BLOCK, filled(value), write)).isTrue();
+    return write;
+  }
+
+  private Write submitted(long block, int value) {
+    Write write = start(block, value);
+    batch.submit();
+    return write;
+  }
+
+  private void awaitAway() {
+    Awaitility.await().until(() -> device.status().connection() != NbdStatus.Connection.CONNECTED);
+  }
+
+  private static NbdClientConfig retrying(long millis) {
+    return NbdClientConfig.DEFAULT.withRetryLimit(Duration.ofMillis(millis));
+  }
+
+  // ---- sent
+
+  @Test
+  void nothingLeavesBeforeTheBatchIsSubmitted() throws Exception {
+    connect();
+    List<Write> writes = new ArrayList<>();
+    for (int block = 0; block < 40; block++) {
+      writes.add(start(block, block));
+    }
+    assertThat(writes).allMatch(write -> write.asked.get() == 0);
+
+    batch.submit();
+
+    for (Write write : writes) {
+      assertThat(write.await()).isEqualTo(Outcome.DONE);
+      assertThat(write.asked.get()).isOne();
+    }
+    for (int block = 0; block < 40; block++) {
+      assertThat(read(block)).isEqualTo(block);
+    }
+  }
+
+  @Test
+  void moreThanAConnectionTakesAtATimeIsSentAsItIsAnswered() throws Exception {
+    connect();
+    List<Write> writes = new ArrayList<>();
+    for (int block = 0; block < 3 * RequestSlots.SLOTS; block++) {
+      writes.add(start(block, 9));
+    }
+    batch.submit();
+    for (Write write : writes) {
+      assertThat(write.await()).isEqualTo(Outcome.DONE);
+    }
+  }
+
+  @Test
+  void whatMayNotLeaveAnyMoreDoesNot() throws Exception {
+    connect();
+    Write forbidden = start(1, 7);
+    Write allowed = start(2, 8);
+    Write last = start(3, 9);
+    forbidden.allowed = false;
+    last.allowed = false;
+    batch.submit();
+    assertThat(forbidden.await()).isEqualTo(Outcome.UNFINISHED);
+    assertThat(last.await()).isEqualTo(Outcome.UNFINISHED);
+    assertThat(allowed.await()).isEqualTo(Outcome.DONE);
+    assertThat(server.requests())
+        .extracting(FakeServer.Request::offset)
+        .containsExactly(2L * BLOCK);
+    device.close(); // waits for nothing
+  }
+
+  @Test
+  void aBatchHasTransfersOfSeveralDevices() throws Exception {
+    connect();
+    Path file = Files.write(dir.resolve("file"), new byte[4096]);
+    ByteBuffer back = AlignedBuffers.shared().acquire(4096);
+    var read = new CompletableFuture<Outcome>();
+    var reading =
+        new Transfer.Read() {
+          @Override
+          public void ended(Outcome outcome) {
+            read.complete(outcome);
+          }
+        };
+    try (FileDevice other = FileDevice.open(file, new DeviceAccess.Exclusive())) {
+      other.write(0, AlignedBuffers.shared().acquire(4096));
+      Write write = start(1, 7);
+      assertThat(other.start(batch, 0, back, reading)).isTrue();
+      batch.submit();
+      assertThat(write.await()).isEqualTo(Outcome.DONE);
+      assertThat(read.get()).isEqualTo(Outcome.DONE);
+    }
+  }
+
+  /** The thread that tells of ends goes on with what others have under way. */
+  @Test
+  void whoeverHearsOfAnEndMayStartTheNextOrThrow() throws Exception {
+    connect();
+    var over = new CompletableFuture<Outcome>();
+    Batch own = submissions.batch();
+    var next =
+        new Transfer.Write(false) {
+          private int ends;
+
+          @Override
+          public void ended(Outcome outcome) {
+            if (++ends == 300) {
+              over.complete(outcome);
+            } else if (!device.start(own, 0, filled(ends), this)) {
+              over.completeExceptionally(new AssertionError("not begun"));
+            }
+            own.submit();
+            if (ends == 1) {
+              throw new IllegalStateException("planted");
+            }
+          }
+        };
+    assertThat(device.start(own, 0, filled(0), next)).isTrue();
+    own.submit();
+    assertThat(over.get()).isEqualTo(Outcome.DONE);
+    assertThat(device.status().reconnects()).isZero();
+  }
+
+  @Test
+  void aDurableWriteHasItsFlush() throws Exception {
+    server.flags = FakeServer.ALL_FLAGS & ~Nbd.FLAG_SEND_FUA;
+    connect();
+    Write write = start(1, 7, new Write(true));
+    batch.submit();
+    assertThat(write.await()).isEqualTo(Outcome.DONE);
+    assertThat(server.requests())
+        .extracting(FakeServer.Request::command)
+        .containsExactly(Nbd.CMD_WRITE, Nbd.CMD_FLUSH);
+    assertThat(disk().unflushedSectors()).isZero();
+  }
+
+  @Test
+  void whatTheServerSaysIsTold() throws Exception {
+    connect();
+    server.script =
+        (request, out) -> {
+          out.error(request, Nbd.ENOSPC, "so it is");
+          return true;
+        };
+    submitted(4, 7)
+        .failed(
+            IoFailure.NO_SPACE,
+            server.uri() + ": write of 512 bytes at 2048: the server says ENOSPC");
+  }
+
+  @Test
+  void whatIsNotRightIsLeftToTheOrdinaryWay() throws Exception {
+    connect(NbdClientConfig.DEFAULT.withReadOnly(true));
+    assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
+    var read =
+        new Transfer.Read() {
+          @Override
+          public void ended(Outcome outcome) {
+            throw new AssertionError("was not begun");
+          }
+        };
+    assertThat(device.start(batch, 0, filled(1).asReadOnlyBuffer(), read)).isFalse();
+    assertThat(device.start(batch, SIZE, filled(1), read)).isFalse();
+    batch.submit();
+    assertThat(server.requests()).isEmpty();
+  }
+
+  // ---- lost
+
+  @Test
+  void whatIsUnderWayIsSentAgainAndNobodyNotices() throws Exception {
+    connect();
+    var gate = new Gate(3, _ -> true);
+    server.script = gate;
+    List<Write> writes = List.of(start(1, 7), start(2, 8), start(3, 9));
+    batch.submit();
+    gate.awaitReached();
+    Write behind = start(4, 10); // not sent to this connection at all
+    server.script = (_, _) -> false;
+    server.dropConnections();
+    for (Write write : writes) {
+      assertThat(write.await()).isEqualTo(Outcome.DONE);
+      assertThat(write.asked.get()).isOne();
+    }
+    assertThat(behind.asked.get()).isZero();
+    batch.submit();
+    assertThat(behind.await()).isEqualTo(Outcome.DONE);
+    assertThat(read(3)).isEqualTo(9);
+    assertThat(read(4)).isEqualTo(10);
+    assertThat(device.status().reconnects()).isOne();
+  }
+
+  /** Whoever may not begin any more when there is a connection again has not begun. */
+  @Test
+  void whatNeverLeftIsAskedForAgain() throws Exception {
+    connect();
+    Write write = start(1, 7);
+    server.crash();
+    awaitAway();
+    batch.submit();
+    write.allowed = false;
+    server.start();
+    assertThat(write.await()).isEqualTo(Outcome.UNFINISHED);
+    assertThat(read(1)).isZero();
+  }
+
+  @Test
+  void withoutAConnectionNothingIsBegun() throws Exception {
+    connect();
+    server.crash();
+    awaitAway();
+    assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
+    server.start();
+    Awaitility.await().until(device::isConnected);
+    assertThat(submitted(1, 7).await()).isEqualTo(Outcome.DONE);
+  }
+
+  @Test
+  void beyondTheLimitItFails() throws Exception {
+    connect(retrying(150));
+    var gate = new Gate(1, _ -> true);
+    server.script = gate;
+    Write write = submitted(1, 7);
+    gate.awaitReached();
+    server.crash();
+    write.failed(IoFailure.GONE, "no working connection");
+  }
+
+  @Test
+  void whoClosesTheDeviceDoesNotWaitForAServerThatIsAway() throws Exception {
+    connect();
+    var gate = new Gate(1, _ -> true);
+    server.script = gate;
+    Write write = submitted(1, 7);
+    gate.awaitReached();
+    server.crash();
+    awaitAway();
+    device.close();
+    write.failed(IoFailure.CLOSED, "the device is closed");
+    assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
+  }
+
+  @Test
+  void aServerThatNeverAnswersIsGivenUp() throws Exception {
+    connect(retrying(100).withTimeouts(Duration.ofSeconds(5), Duration.ofMillis(150)));
+    server.script = (_, _) -> true;
+    submitted(1, 7).failed(IoFailure.TIMEOUT, "no working connection");
+  }
+
+  @Test
+  void aLossIsToldToWhatIsUnderWay() throws Exception {
+    connect();
+    write(1, 7);
+    Gate gate = Gate.forOne(Nbd.CMD_WRITE);
+    server.script = gate;
+    Write write = submitted(2, 8);
+    gate.awaitReached();
+    server.dropConnections();
+    write.failed(IoFailure.VOLATILE_LOSS, "it may have lost them");
+    assertThat(device.start(batch, 0, filled(1), new Write(false))).isFalse();
+    device.acknowledgeLoss();
+    assertThat(read(1)).isEqualTo(7);
+  }
+
+  @Test
+  void answeredWritesCountAsUnflushed() throws Exception {
+    connect();
+    assertThat(submitted(1, 7).await()).isEqualTo(Outcome.DONE);
+    server.dropConnections();
+    fails(IoFailure.VOLATILE_LOSS, () -> read(1));
+  }
+}

@@ -1,0 +1,146 @@
+package io.mirrorctl.nbd.client;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.Logger;
+import com.google.common.base.Ticker;
+import com.google.common.collect.HashMultiset;
+import com.google.common.primitives.Bytes;
+import io.mirrorctl.core.fuzz.FuzzTests;
+import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.server.HostileStream;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.StrictDevice;
+import io.mirrorctl.nbd.server.TestServer;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.UUID;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.TestFactory;
+import org.slf4j.LoggerFactory;
+
+/** What comes over the wire, at a server and at a client. */
+class NbdFuzzTest {
+  /** Made when a target needs them, as targets also run without JUnit. */
+  private static final class Peers {
+    private static final StrictDevice DEVICE = new StrictDevice();
+    private static final TestServer SERVER = TestServer.start().with("", DEVICE);
+    private static final RecordedServer RECORDED = recorded();
+
+    static {
+      ((Logger) LoggerFactory.getLogger("io.mirrorctl.nbd")).setLevel(Level.ERROR);
+    }
+
+    private static RecordedServer recorded() {
+      try {
+        return new RecordedServer(Files.createTempDirectory("recorded"));
+      } catch (IOException e) {
+        throw new AssertionError(e);
+      }
+    }
+  }
+
+  @AfterAll
+  static void close() throws IOException {
+    Peers.SERVER.close();
+    Peers.RECORDED.close();
+    Path socket = Peers.RECORDED.socket();
+    Files.delete(socket);
+    Files.delete(socket.getParent());
+    ((Logger) LoggerFactory.getLogger("io.mirrorctl.nbd")).setLevel(null);
+  }
+
+  @TestFactory
+  Stream<DynamicTest> whateverComesIsAnsweredOrClosed() {
+    return FuzzTests.of(NbdFuzzTest.class);
+  }
+
+  /** All that a client says to a server. */
+  static void nbdClientSays(byte[] input) throws IOException {
+    say(input);
+    Peers.DEVICE.takeChanges();
+  }
+
+  /** Requests behind a good handshake: the device changes by what they say and by nothing else. */
+  static void nbdRequests(byte[] input) throws IOException {
+    say(Bytes.concat(HostileStream.beforeRequests(), input));
+    var made = HashMultiset.create(Peers.DEVICE.takeChanges());
+    var permitted = HashMultiset.create(HostileStream.changesIn(input));
+    assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
+  }
+
+  /** The same with extended headers. */
+  static void nbdExtendedRequests(byte[] input) throws IOException {
+    say(Bytes.concat(HostileStream.beforeExtendedRequests(), input));
+    var made = HashMultiset.create(Peers.DEVICE.takeChanges());
+    var permitted = HashMultiset.create(HostileStream.changesIn(input, true));
+    assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
+  }
+
+  /** Returns when the server has closed the connection and holds nothing of it any more. */
+  private static void say(byte[] words) throws IOException {
+    NbdServer server = Peers.SERVER.server;
+    try (RawClient client = RawClient.connect(Peers.SERVER.address())) {
+      try {
+        client.greeting();
+        client.send(words);
+        client.sendNoMore();
+      } catch (IOException e) {
+        // closed before all was sent, as may be
+      }
+      client.receiveAll();
+    }
+    while (server.connections() > 0) {
+      Thread.onSpinWait();
+    }
+    assertThat(server.bytesInFlight()).isZero();
+    assertThat(Peers.DEVICE.offences()).isEmpty();
+  }
+
+  /** What a server answers to three requests; the first byte tells whether chunks were agreed. */
+  static void nbdReplies(byte[] input) {
+    if (input.length > 0) {
+      ReplyReaderTest.compareWithTheModel(
+          Arrays.copyOfRange(input, 1, input.length), input[0] != 0);
+    }
+  }
+
+  /** What a server says in the handshake. */
+  static void nbdServerSays(byte[] input) {
+    Peers.RECORDED.says(input);
+    NbdUri uri = Peers.RECORDED.uri();
+    Deadline deadline = Deadline.in(Duration.ofMinutes(1), Ticker.systemTicker());
+    try {
+      ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
+      try {
+        ServerExport export =
+            ClientHandshake.negotiate(
+                socket,
+                uri,
+                NbdClientTls.DEFAULT,
+                new DiskClient.Unknown(),
+                new SessionId(new UUID(1, 2), 3),
+                Map.of(),
+                deadline);
+        export.checkUsable(true);
+        assertThat(export.usableBytes()).isPositive();
+        assertThat(export.blockSizes().minimum()).isBetween(512, 65_536);
+      } finally {
+        socket.abort();
+      }
+    } catch (IOException e) {
+      assertThat(e.getMessage()).isNotBlank();
+    }
+  }
+}

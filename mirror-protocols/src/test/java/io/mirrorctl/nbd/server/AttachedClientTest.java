@@ -1,0 +1,232 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+class AttachedClientTest {
+  private static final AttachLock.Client HOST = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final int BLOCK = 512;
+
+  private final SimDisk disk = new SimDisk("disk", 1 << 20);
+
+  private static NbdDevice attach(TestServer server, boolean returns) throws IOException {
+    return NbdDevice.attach(
+        NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, HOST, returns, Env.system());
+  }
+
+  private static void write(NbdDevice device, int value) throws IOException {
+    byte[] data = new byte[BLOCK];
+    data[0] = (byte) value;
+    device.write(0, ByteBuffer.wrap(data), WriteOption.NONE);
+  }
+
+  /** A client writes anew what it got no answer for, and newer data behind that. */
+  @Test
+  void aWriteOfALostConnectionDoesNotComeBehindThoseOfTheNext() throws Exception {
+    var first = new AtomicBoolean(true);
+    Hold hold =
+        Hold.uninterruptible(
+            disk,
+            operation -> operation.kind() == SimOperation.Kind.WRITE && first.getAndSet(false));
+    try (TestServer server = TestServer.start().with("vol", disk)) {
+      NbdDevice lost = attach(server, false);
+      CompletableFuture<Void> old = run(() -> write(lost, 1));
+      hold.awaitHeld(1);
+      Thread.currentThread().interrupt(); // it does not wait for the answer
+      lost.close();
+      boolean _ = Thread.interrupted();
+
+      CompletableFuture<Void> next =
+          run(() -> {
+            try (NbdDevice again = attach(server, true)) {
+              write(again, 2);
+            }
+          });
+      try {
+        next.get(1, TimeUnit.SECONDS); // time for what must not happen
+      } catch (java.util.concurrent.TimeoutException e) {
+        // as it should be
+      }
+      boolean overtook = next.isDone();
+      hold.release(); // also for a server that has to end
+      assertThat(overtook).isFalse();
+      next.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
+
+      assertThat(old).failsWithin(GiveUp.AFTER);
+      assertThat(disk.peek(0, 1)[0]).isEqualTo((byte) 2);
+    }
+  }
+
+  @Test
+  void whoIsConnectedIsKnownUntilItHasLeft() throws Exception {
+    try (TestServer server = TestServer.start().with("vol", disk)) {
+      assertThat(server.exports.connectedHost("vol", Env.system())).isEmpty();
+      try (NbdDevice _ = attach(server, false)) {
+        assertThat(server.exports.connectedHost("vol", Env.system())).hasValue("h1");
+      }
+      Awaitility.await()
+          .atMost(GiveUp.AFTER)
+          .until(() -> server.exports.connectedHost("vol", Env.system()).isEmpty());
+    }
+  }
+
+  /** An error would end its file system, and it can wait. */
+  @ParameterizedTest
+  @CsvSource({"GONE, GONE, MEDIUM", "TIMEOUT, GONE, MEDIUM", "MEDIUM, MEDIUM, MEDIUM"})
+  void whereDisksAreAwayTheHostSeesNoErrorButALostConnection(
+      IoFailure ofDisk, IoFailure attached, IoFailure other) throws Exception {
+    var batched = new BatchedDisk(disk);
+    try (TestServer server = TestServer.start().with("vol", disk).with("batched", batched)) {
+      for (String export : List.of("vol", "batched")) {
+        NbdUri uri = NbdUri.parse(server.uri(export));
+        NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
+        disk.hook(_ -> {
+          throw new DeviceException(ofDisk, "planted");
+        });
+
+        try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+          assertThat(failureOfWrite(device)).isEqualTo(attached);
+        }
+        try (var device = NbdDevice.connect(uri, config, Env.system())) {
+          assertThat(failureOfWrite(device)).isEqualTo(other);
+        }
+      }
+    } finally {
+      batched.stop();
+    }
+  }
+
+  /** Its file system would get an error, and another node may have memory. */
+  @Test
+  void whereANodeHasNoMemoryTheHostSeesNoErrorButALostConnection() throws Exception {
+    disk.hook(_ -> {
+      throw new OutOfMemoryError("planted");
+    });
+    try (TestServer server = TestServer.start().with("vol", disk)) {
+      NbdUri uri = NbdUri.parse(server.uri("vol"));
+      NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
+      try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+        assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
+      }
+      try (var device = NbdDevice.connect(uri, config, Env.system())) {
+        assertThat(failureOfWrite(device)).isEqualTo(IoFailure.OTHER);
+      }
+    }
+  }
+
+  /** By that it knows that the next one needs more time. */
+  @Test
+  void aHostIsToldThatAFlushHasTakenTooLongUnlessItGivesItTheTime() throws Exception {
+    Duration limit = Duration.ofMillis(500);
+    NbdClientConfig config =
+        NbdClientConfig.DEFAULT
+            .withTimeouts(GiveUp.AFTER, GiveUp.AFTER)
+            .withRetryLimit(Duration.ZERO);
+    try (TestServer server = TestServer.start().with("vol", disk)) {
+      NbdUri uri = NbdUri.parse(server.uri("vol"));
+      Hold first = holdFlushes();
+      try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+        write(device, 1);
+        device.answerWithin(limit);
+        assertThat(catchThrowableOfType(IOException.class, device::flush))
+            .hasFieldOrPropertyWithValue("failure", IoFailure.VOLATILE_LOSS)
+            .cause()
+            .hasFieldOrPropertyWithValue("failure", IoFailure.TIMEOUT);
+      } finally {
+        first.release();
+      }
+      Hold second = holdFlushes();
+      try (var device = NbdDevice.attach(uri, config, HOST, true, Env.system())) {
+        write(device, 2);
+        device.answerWithin(limit);
+        device.answerWithin(GiveUp.AFTER);
+        CompletableFuture<Void> flush = run(device::flush);
+        second.awaitHeld(1);
+        Thread.sleep(limit.multipliedBy(2)); // time for what must not happen
+        second.release();
+        flush.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
+      }
+    }
+  }
+
+  private Hold holdFlushes() {
+    return Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
+  }
+
+  /** Else a command is refused for a host that has detached the array before it. */
+  @Test
+  void whoHasLeftIsForgottenWhenSomebodyAsks() throws Exception {
+    try (TestServer server = TestServer.start().with("vol", disk);
+        NbdDevice stays =
+            NbdDevice.connect(
+                NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, Env.system())) {
+      for (int i = 0; i < 20; i++) {
+        NbdDevice device = attach(server, false);
+        write(device, i);
+        device.detach();
+        server.exports.find("vol").orElseThrow().awaitLeaving(GiveUp.AFTER);
+        assertThat(server.exports.attachedBy("vol")).isEmpty();
+        assertThat(server.exports.allowWrites("vol", false)).as("writers").hasSize(1);
+        write(stays, i);
+      }
+    }
+  }
+
+  /** Else the host seems to have the array attached wherever that is used next. */
+  @Test
+  void whoHasDetachedAnArrayThatIsStoppedThenDoesNotComeBack() throws Exception {
+    try (TestServer server = TestServer.start()) {
+      for (int i = 0; i < 100; i++) {
+        AttachLock lock = AttachLock.ofThisProcess();
+        server.exports.add("vol", disk, "", false, lock, WriterLock.OPEN);
+        attach(server, false).detach();
+        assertThat(server.exports.remove("vol")).isTrue();
+        assertThat(lock.last().stands()).isFalse();
+      }
+    }
+  }
+
+  private static IoFailure failureOfWrite(NbdDevice device) {
+    return DeviceException.kindOf(catchThrowableOfType(IOException.class, () -> write(device, 1)));
+  }
+
+  private interface Task {
+    void run() throws IOException;
+  }
+
+  private static CompletableFuture<Void> run(Task task) {
+    return CompletableFuture.runAsync(() -> {
+      try {
+        task.run();
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    });
+  }
+}

@@ -1,0 +1,410 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.nbd.DiskClient;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.SplittableRandom;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/**
+ * Hosts without a cluster that all want the same array, whose members are on disk servers: they
+ * come, write, fail members, leave and die by chance, and no acknowledged write is lost. With a
+ * rule of the servers left out one is.
+ */
+@Tag("safety")
+@Timeout(GiveUp.SECONDS)
+class DiskWritersSimulationTest {
+  private static final int LIVES = 200;
+  private static final int STEPS = 60;
+  private static final int HOSTS = 3;
+  private static final int BLOCKS = 3;
+  private static final int BLOCK = 4096;
+
+  /** What a server keeps to. */
+  private enum Rules {
+    ALL,
+    /** Planted: everybody may write beside everybody. */
+    NO_RULE,
+    /**
+     * Planted: a dead client's connection counts as over although its last write has not landed.
+     */
+    OVER_WHEN_THE_CLIENT_IS,
+    /** Planted: who lost its connections goes on, whoever has written since. */
+    BACK_AS_IF_NOTHING_WAS
+  }
+
+  @Tag("seeds")
+  @Test
+  void noAcknowledgedWriteIsLost() throws Exception {
+    for (int seed = 0; seed < Seeds.count(LIVES); seed++) {
+      assertThat(new Life(seed, Rules.ALL).lost()).as("seed %d", seed).isEmpty();
+    }
+  }
+
+  @Tag("proof")
+  @Test
+  void aWriteIsLostIfSeveralMayWrite() throws Exception {
+    assertThat(findsSomething(Rules.NO_RULE)).isTrue();
+  }
+
+  @Tag("proof")
+  @Test
+  void aWriteIsLostIfTheLastOneOfTheDeadIsNotWaitedFor() throws Exception {
+    assertThat(findsSomething(Rules.OVER_WHEN_THE_CLIENT_IS)).isTrue();
+  }
+
+  @Tag("proof")
+  @Test
+  void aWriteIsLostIfWhoWasAwayGoesOn() throws Exception {
+    assertThat(findsSomething(Rules.BACK_AS_IF_NOTHING_WAS)).isTrue();
+  }
+
+  private static boolean findsSomething(Rules rules) throws Exception {
+    for (int seed = 0; seed < LIVES; seed++) {
+      if (new Life(seed, rules).lost().isPresent()) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** A disk and who has it open. */
+  private static final class Server {
+    private final SimDisk disk;
+    private final Rules rules;
+    private final DiskUsers<Connection> users = new DiskUsers<>();
+
+    Server(String name, Rules rules) {
+      this.disk = new SimDisk(name, 8 << 20);
+      this.rules = rules;
+    }
+
+    Optional<Connection> open(DiskClient.Single client) {
+      var connection = new Connection(this, client);
+      return admits(connection, client) ? Optional.of(connection) : Optional.empty();
+    }
+
+    synchronized boolean admits(Connection connection, DiskClient.Single client) {
+      boolean refused =
+          !users.inTheWayOf(client).isEmpty()
+              || (rules != Rules.BACK_AS_IF_NOTHING_WAS && users.successorOf(client).isPresent());
+      if (refused && rules != Rules.NO_RULE) {
+        return false;
+      }
+      users.add(connection, client, true);
+      return true;
+    }
+
+    synchronized void ended(Connection connection) {
+      users.remove(connection);
+    }
+  }
+
+  /** A client's end of a connection. When it dies, its last write may still be on the way. */
+  private static final class Connection implements BlockDevice {
+    private final Server server;
+    private final DiskClient.Single client;
+    private boolean dead;
+    private boolean lost;
+    private Optional<Runnable> last = Optional.empty();
+
+    Connection(Server server, DiskClient.Single client) {
+      this.server = server;
+      this.client = client;
+    }
+
+    /** The network fails for a moment. The next request makes a new connection. */
+    synchronized void lose() {
+      lost = true;
+      server.ended(this);
+    }
+
+    synchronized void die() {
+      dead = true;
+    }
+
+    /** The server has seen the end, and everything has returned from the disk. */
+    synchronized void settle() {
+      last.ifPresent(Runnable::run);
+      last = Optional.empty();
+      server.ended(this);
+    }
+
+    private synchronized void checkAlive() throws IOException {
+      if (dead) {
+        throw new DeviceException(IoFailure.GONE, "the client is dead");
+      }
+      if (lost && !server.admits(this, client.returning())) {
+        throw new DeviceException(IoFailure.GONE, "the server lets it in no more");
+      }
+      lost = false;
+    }
+
+    @Override
+    public synchronized void write(long offset, ByteBuffer from, Set<WriteOption> options)
+        throws IOException {
+      if (dead && last.isEmpty()) {
+        byte[] data = new byte[from.remaining()];
+        from.get(data);
+        last = Optional.of(() -> server.disk.corrupt(offset, data));
+      }
+      checkAlive();
+      server.disk.write(offset, from, options);
+    }
+
+    @Override
+    public synchronized void read(long offset, ByteBuffer into) throws IOException {
+      checkAlive();
+      server.disk.read(offset, into);
+    }
+
+    @Override
+    public synchronized void flush() throws IOException {
+      checkAlive();
+      server.disk.flush();
+    }
+
+    @Override
+    public synchronized void discard(long offset, long length, Set<WriteOption> options)
+        throws IOException {
+      checkAlive();
+      server.disk.discard(offset, length, options);
+    }
+
+    @Override
+    public synchronized void writeZeroes(long offset, long length, Set<WriteOption> options)
+        throws IOException {
+      checkAlive();
+      server.disk.writeZeroes(offset, length, options);
+    }
+
+    @Override
+    public String name() {
+      return server.disk.name();
+    }
+
+    @Override
+    public long sizeBytes() {
+      return server.disk.sizeBytes();
+    }
+
+    @Override
+    public BlockSizes blockSizes() {
+      return server.disk.blockSizes();
+    }
+
+    @Override
+    public Set<DeviceFeature> features() {
+      return server.disk.features();
+    }
+
+    @Override
+    public void close() {
+      if (!dead) {
+        server.ended(this);
+      }
+    }
+  }
+
+  /** One host, which has the array in use or not. */
+  private static final class Host {
+    private List<Connection> connections = List.of();
+    private Optional<MirrorArray> array = Optional.empty();
+  }
+
+  private static final class Life {
+    private final SplittableRandom random;
+    private final Rules rules;
+    private final List<Server> servers;
+    private final List<Host> hosts = IntStream.range(0, HOSTS).mapToObj(_ -> new Host()).toList();
+    private final List<Connection> ending = new ArrayList<>();
+
+    /**
+     * What a read of each block may return: what was acknowledged last, and what was begun since.
+     */
+    private final TreeMap<Integer, Set<Integer>> allowed = new TreeMap<>();
+
+    private int written;
+
+    Life(long seed, Rules rules) throws IOException {
+      this.random = new SplittableRandom(seed);
+      this.rules = rules;
+      this.servers = List.of(new Server("a", rules), new Server("b", rules));
+      ArrayCreation.plan(
+              new ArrayCreation.Request(
+                  "host:m",
+                  servers.stream().map(server -> server.disk).toList(),
+                  List.of(),
+                  List.of(),
+                  BitmapKind.INTERNAL,
+                  1,
+                  "",
+                  0,
+                  0,
+                  true,
+                  false,
+                  false),
+              Env.system())
+          .write();
+      IntStream.range(0, BLOCKS).forEach(block -> allowed.put(block, new HashSet<>(Set.of(0))));
+    }
+
+    /** What was lost first, if anything was. */
+    Optional<String> lost() throws IOException {
+      try {
+        for (int step = 0; step < STEPS; step++) {
+          Optional<String> found = step(hosts.get(random.nextInt(HOSTS)));
+          if (found.isPresent()) {
+            return found;
+          }
+        }
+        return Optional.empty();
+      } finally {
+        for (Host host : hosts) {
+          close(host);
+        }
+      }
+    }
+
+    private Optional<String> step(Host host) throws IOException {
+      if (host.array.isEmpty()) {
+        if (!ending.isEmpty() && random.nextBoolean()) {
+          ending.remove(random.nextInt(ending.size())).settle();
+        } else {
+          start(host);
+        }
+        return Optional.empty();
+      }
+      MirrorArray array = host.array.get();
+      int block = random.nextInt(BLOCKS);
+      switch (random.nextInt(13)) {
+        case 0 -> close(host);
+        case 1 -> {
+          host.connections.forEach(Connection::die);
+          write(array, block); // which is on the way when it dies
+          forget(host);
+        }
+        case 2 -> failOne(array);
+        case 3, 4, 5, 6 -> write(array, block);
+        case 7 -> host.connections.forEach(Connection::lose);
+        default -> {
+          return read(array, block);
+        }
+      }
+      return Optional.empty();
+    }
+
+    private void start(Host host) throws IOException {
+      var client = new DiskClient.Single(new UUID(1, random.nextLong()), true, false, "host");
+      List<Connection> opened = new ArrayList<>();
+      for (Server server : servers) {
+        server.open(client).ifPresent(opened::add);
+      }
+      if (opened.size() < servers.size()) {
+        opened.forEach(Connection::close);
+        return;
+      }
+      try {
+        host.array =
+            Optional.of(
+                MirrorArray.assemble(
+                    "m", opened, ArrayOptions.DEFAULT, ClusterPort.singleNode(), Env.system()));
+        host.connections = opened;
+      } catch (IOException e) {
+        assertThat(rules).as(e.getMessage()).isNotEqualTo(Rules.ALL);
+      }
+    }
+
+    private void write(MirrorArray array, int block) {
+      int value = ++written;
+      allowed.get(block).add(value);
+      ByteBuffer data = ByteBuffer.allocate(BLOCK).putInt(0, value);
+      try {
+        array.device().write((long) block * BLOCK, data);
+        array.device().flush();
+        allowed.put(block, new HashSet<>(Set.of(value)));
+      } catch (IOException e) {
+        // nothing is known about it
+      }
+    }
+
+    private Optional<String> read(MirrorArray array, int block) {
+      ByteBuffer into = ByteBuffer.allocate(BLOCK);
+      try {
+        array.device().read((long) block * BLOCK, into);
+      } catch (IOException e) {
+        return Optional.empty();
+      }
+      int value = into.getInt(0);
+      return allowed.get(block).contains(value)
+          ? Optional.empty()
+          : Optional.of("%d in block %d, not %s".formatted(value, block, allowed.get(block)));
+    }
+
+    private static void failOne(MirrorArray array) {
+      List<String> inSync =
+          array.status().members().stream()
+              .filter(member -> member.state() instanceof MemberState.InSync)
+              .map(member -> member.disk())
+              .toList();
+      if (inSync.size() > 1) {
+        try {
+          array.members().fail(inSync.getLast());
+        } catch (IOException e) {
+          // its disks are those of another host now
+        }
+      }
+    }
+
+    /** It is dead, and its servers do not know yet. */
+    private void forget(Host host) {
+      for (Connection connection : host.connections) {
+        ending.add(connection);
+        if (rules == Rules.OVER_WHEN_THE_CLIENT_IS) {
+          connection.server.ended(connection);
+        }
+      }
+      close(host);
+    }
+
+    private static void close(Host host) {
+      try {
+        if (host.array.isPresent()) {
+          host.array.get().close();
+        }
+      } catch (IOException e) {
+        // the dead cannot say goodbye to their disks
+      }
+      host.array = Optional.empty();
+      host.connections = List.of();
+    }
+  }
+}

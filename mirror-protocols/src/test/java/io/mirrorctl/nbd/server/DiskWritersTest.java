@@ -1,0 +1,460 @@
+package io.mirrorctl.nbd.server;
+
+import static io.mirrorctl.nbd.FencedServer.node;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+import static org.assertj.core.api.Assertions.assertThatIOException;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.nbd.FencedServer;
+import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.HostProgram;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.OtherHost;
+import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.nbd.RawClient.OptionReply;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** One client at a time writes to the disk of a disk server, if it is no node of a cluster. */
+@Tag("safety")
+@Timeout(GiveUp.SECONDS)
+class DiskWritersTest {
+  private static final int BLOCK = 512;
+  private static final int SIZE = 8 << 20;
+  private static final Duration SHORT = Duration.ofMillis(50);
+
+  @TempDir Path directory;
+  private final SimDisk disk = new SimDisk("disk", SIZE);
+  private FencedServer server;
+  private Hold hold;
+
+  @BeforeEach
+  void start() throws IOException {
+    server = new FencedServer(directory, disk).start();
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    if (hold != null) {
+      hold.release();
+    }
+    server.close();
+  }
+
+  private void restart() throws IOException {
+    server.close();
+    server.start();
+  }
+
+  /** As commands and nodes without a cluster open disks. */
+  private NbdDevice open(String user) throws IOException {
+    return open(NbdClientConfig.DEFAULT.as(user));
+  }
+
+  private NbdDevice open(NbdClientConfig config) throws IOException {
+    return NbdDevice.connect(server.uri(), config, Env.system());
+  }
+
+  private static void write(NbdDevice device, int block, int value) throws IOException {
+    byte[] data = new byte[BLOCK];
+    Arrays.fill(data, (byte) value);
+    device.write((long) block * BLOCK, ByteBuffer.wrap(data), WriteOption.NONE);
+  }
+
+  private byte onDisk(int block) {
+    return disk.peek((long) block * BLOCK, 1)[0];
+  }
+
+  private void assertRefused(String user, String who) {
+    assertThatExceptionOfType(DeviceException.class)
+        .isThrownBy(() -> open(user).close())
+        .withMessageContaining(who + " has it open for writing, from user ")
+        .withMessageContaining("; stop that one first")
+        .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.BUSY));
+  }
+
+  private void waitShortly() throws IOException {
+    server.close();
+    server.waitingForRequests(SHORT).start();
+  }
+
+  @Test
+  void theSecondWriterIsToldWhoIsThereAndReadersAreLetIn() throws Exception {
+    waitShortly();
+    try (NbdDevice one = open("one")) {
+      write(one, 0, 1);
+      assertRefused("two", "one");
+      assertThatIOException()
+          .isThrownBy(() -> server.using(node(1, 6)))
+          .withMessageContaining("one has it open for writing");
+      try (NbdDevice reader = open(NbdClientConfig.DEFAULT.as("r").withReadOnly(true))) {
+        ByteBuffer into = ByteBuffer.allocate(BLOCK);
+        reader.read(0, into);
+        assertThat(into.get(0)).isEqualTo((byte) 1);
+      }
+      write(one, 1, 1);
+    }
+    awaitConnections(0);
+    open("two").close();
+    awaitConnections(0);
+    server.using(node(1, 6)).close();
+  }
+
+  @Test
+  void aNodeThatIsRefusedLeavesNoTraceThatWouldKeepTheWriterOut() throws Exception {
+    waitShortly();
+    try (NbdDevice one = open("one")) {
+      try (RawClient node = server.identified(node(1, 6))) {
+        OptionReply answer = FencedServer.fence(node, node(2, 5));
+        assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_POLICY);
+        assertThat(answer.text()).contains("one has it open for writing");
+        assertThat(node.go("disk").getLast().type()).isEqualTo(Nbd.REP_ERR_POLICY);
+      }
+      restart();
+      write(one, 0, 1);
+    }
+    assertThat(server.state).doesNotExist();
+    awaitConnections(0);
+    open("one").close();
+  }
+
+  @Test
+  void readersKeepNobodyOut() throws Exception {
+    waitShortly();
+    NbdClientConfig reading = NbdClientConfig.DEFAULT.as("r").withReadOnly(true);
+    try (NbdDevice _ = open(reading);
+        NbdDevice _ = open(reading);
+        NbdDevice one = open("one")) {
+      write(one, 0, 1);
+    }
+    awaitConnections(0);
+    try (NbdDevice _ = open(reading);
+        RawClient _ = server.using(node(1, 6))) {
+      assertThatExceptionOfType(DeviceException.class)
+          .isThrownBy(() -> open("one"))
+          .withMessageContaining("node 1 (incarnation 6)");
+    }
+  }
+
+  @Test
+  void oneClientMayHaveSeveralConnections() throws Exception {
+    waitShortly();
+    try (NbdDevice one = open(NbdClientConfig.DEFAULT.as("one").withConnections(4))) {
+      awaitConnections(4);
+      write(one, 0, 1);
+      assertRefused("two", "one");
+    }
+    assertThat(onDisk(0)).isEqualTo((byte) 1);
+  }
+
+  private void awaitConnections(int count) throws InterruptedException {
+    while (server.connections() != count) {
+      Thread.sleep(1);
+    }
+  }
+
+  @Test
+  void twoOpeningsInOneProcessAreTwoWriters() throws Exception {
+    waitShortly();
+    try (NbdDevice _ = open("one")) {
+      assertRefused("one", "one");
+    }
+  }
+
+  @Test
+  void whoComesAfterADeathGetsInWhenTheLastWriteOfTheDeadHasReturned() throws Exception {
+    hold = Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
+    CompletableFuture<NbdDevice> coming;
+    try (RawClient dying = claimed("one")) {
+      dying.sendWrite(0, 1, 0, new byte[BLOCK]);
+      hold.awaitHeld(1);
+    }
+    coming = CompletableFuture.supplyAsync(() -> unchecked(() -> open("two")));
+    awaitConnections(2); // the dead one's, whose write is in the disk
+    assertThat(coming).isNotDone();
+    hold.release();
+    try (NbdDevice two = coming.get()) {
+      write(two, 0, 2);
+    }
+    assertThat(onDisk(0)).isEqualTo((byte) 2);
+  }
+
+  private interface Opening<T> {
+    T open() throws IOException;
+  }
+
+  private static <T> T unchecked(Opening<T> opening) {
+    try {
+      return opening.open();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  private RawClient claimed(String name) throws IOException {
+    RawClient client = server.greeted();
+    assertThat(client.option(Nbd.OPT_CLAIM, claim(name, 1)).getLast().type())
+        .isEqualTo(Nbd.REP_ACK);
+    assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    return client;
+  }
+
+  private static byte[] claim(String name, int writes) {
+    return RawClient.bytes(out -> {
+      out.writeLong(11);
+      out.writeLong(name.hashCode());
+      out.writeInt(writes);
+      RawClient.string(out, name);
+    });
+  }
+
+  @Test
+  void aServerThatIsStartedAgainUnderLoadHasItsWriterBack() throws Exception {
+    try (NbdDevice one = open(NbdClientConfig.DEFAULT.as("one").withConnections(2))) {
+      CompletableFuture<Void> load =
+          CompletableFuture.runAsync(() -> {
+            for (int i = 0; i < 2000; i++) {
+              int block = i;
+              unchecked(() -> {
+                writeAndFlush(one, block % 100, block % 100);
+                return null;
+              });
+            }
+          });
+      for (int i = 0; i < 3; i++) {
+        restart();
+      }
+      load.get();
+    }
+    for (int i = 0; i < 100; i++) {
+      assertThat(onDisk(i)).isEqualTo((byte) i);
+    }
+  }
+
+  /** What the server may have forgotten is written again, as the engine does. */
+  private static void writeAndFlush(NbdDevice device, int block, int value) throws IOException {
+    while (true) {
+      try {
+        write(device, block, value);
+        device.flush();
+        return;
+      } catch (DeviceException e) {
+        assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS);
+        device.acknowledgeLoss();
+      }
+    }
+  }
+
+  @Test
+  void aDiskThatNodesHaveUsedIsKeptForThem() throws Exception {
+    server.using(node(1, 6)).close();
+    assertThatExceptionOfType(DeviceException.class)
+        .isThrownBy(() -> open("create"))
+        .withMessageContaining("start its server with --allow-anonymous");
+    open(NbdClientConfig.DEFAULT.as("r").withReadOnly(true)).close();
+    server.close();
+    server.allowingAnonymousWriters().start();
+    open("create").close();
+    try (RawClient _ = server.using(node(1, 6))) {
+      assertThatExceptionOfType(DeviceException.class).isThrownBy(() -> open("create"));
+    }
+  }
+
+  @Test
+  void aWriterWhoWasAwayWhileAnotherWroteMayNotGoOn() throws Exception {
+    Path way = directory.resolve("way");
+    Path socket = directory.resolve("socket");
+    Files.createSymbolicLink(way, socket);
+    NbdClientConfig config =
+        NbdClientConfig.DEFAULT.as("one").withRetryLimit(Duration.ofMillis(300));
+    NbdUri uri = NbdUri.parse("nbd+unix:///disk?socket=" + way);
+    try (NbdDevice one = NbdDevice.connect(uri, config, Env.system())) {
+      write(one, 0, 1);
+      one.flush();
+      Files.delete(way);
+      restart();
+      try (NbdDevice two = open("two")) {
+        write(two, 0, 2);
+      }
+      Files.createSymbolicLink(way, socket);
+      assertThatExceptionOfType(DeviceException.class).isThrownBy(() -> write(one, 0, 3));
+      Awaitility.await()
+          .until(() ->
+              one.status()
+                  .trouble()
+                  .contains("two has written to it since one lost its connection"));
+    }
+    assertThat(onDisk(0)).isEqualTo((byte) 2);
+    open("one").close();
+  }
+
+  @Test
+  void wrongClaimsAreRefusedAndTheHandshakeGoesOn() throws Exception {
+    byte[] good = claim("one", 1);
+    byte[] longName = claim("x".repeat(Nbd.MAX_STRING + 1), 1);
+    try (RawClient client = server.greeted()) {
+      for (byte[] data :
+          List.of(
+              new byte[0],
+              Arrays.copyOf(good, good.length - 1),
+              Arrays.copyOf(good, good.length + 1),
+              claim("one", 3),
+              claim("one", -1),
+              claim("a\0b", 1),
+              longName)) {
+        assertThat(client.option(Nbd.OPT_CLAIM, data).getLast().type())
+            .isEqualTo(Nbd.REP_ERR_INVALID);
+      }
+      assertThat(client.option(Nbd.OPT_CLAIM, good).getLast().type()).isEqualTo(Nbd.REP_ACK);
+      assertThat(client.option(Nbd.OPT_CLAIM, claim("two", 1)).getLast().type())
+          .isEqualTo(Nbd.REP_ERR_INVALID);
+      assertThat(FencedServer.identify(client, node(1, 6)).getLast().type())
+          .isEqualTo(Nbd.REP_ERR_INVALID);
+      assertThat(client.go("disk").getLast().type()).isEqualTo(Nbd.REP_ACK);
+    }
+  }
+
+  // ---- clients that say nothing of themselves: released nodes, and all others
+
+  /** As released nodes do, and as other programs do that know more of the protocol. */
+  private int flags(RawClient client, boolean foreign) throws IOException {
+    if (foreign) {
+      assertThat(client.option(Nbd.OPT_PEEK_EXPORT)).isEqualTo(Nbd.REP_ERR_UNSUP);
+    }
+    assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
+    client.meta(Nbd.OPT_SET_META_CONTEXT, "disk", Nbd.CONTEXT_BASE_ALLOCATION);
+    List<OptionReply> replies = client.go("disk");
+    assertThat(replies.getLast().type()).as(replies.getLast().text()).isEqualTo(Nbd.REP_ACK);
+    return replies.stream()
+        .map(OptionReply::buffer)
+        .filter(b -> b.remaining() == 12 && b.getShort(0) == Nbd.INFO_EXPORT)
+        .findFirst()
+        .orElseThrow()
+        .getShort(10);
+  }
+
+  @Test
+  void onlyTheFirstOfThemWrites() throws Exception {
+    try (RawClient first = server.greeted();
+        RawClient second = server.greeted()) {
+      assertThat(flags(first, true) & (Nbd.FLAG_READ_ONLY | Nbd.FLAG_CAN_MULTI_CONN)).isZero();
+      assertThat(flags(second, true) & Nbd.FLAG_READ_ONLY).isNotZero();
+      second.sendWrite(0, 1, 0, new byte[BLOCK]);
+      assertThat(second.error(1)).isEqualTo(Nbd.EPERM);
+    }
+  }
+
+  @Test
+  void aReleasedNodeFindsAgainWhatItWasOfferedByAReleasedServer() throws Exception {
+    try (RawClient node = server.greeted()) {
+      assertThat(flags(node, false) & (Nbd.FLAG_READ_ONLY | Nbd.FLAG_CAN_MULTI_CONN))
+          .isEqualTo(Nbd.FLAG_CAN_MULTI_CONN);
+    }
+  }
+
+  @Test
+  void aReleasedNodeThatComesBackMayWriteThoughItsOldConnectionIsNotOverYet() throws Exception {
+    hold = Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.WRITE);
+    try (RawClient old = server.greeted()) {
+      assertThat(flags(old, false) & Nbd.FLAG_READ_ONLY).isZero();
+      old.sendWrite(0, 1, 0, new byte[BLOCK]);
+      hold.awaitHeld(1);
+    }
+    try (RawClient fresh = server.greeted()) {
+      CompletableFuture<Integer> flags =
+          CompletableFuture.supplyAsync(() -> unchecked(() -> flags(fresh, false)));
+      awaitConnections(2);
+      assertThat(flags).isNotDone();
+      hold.release();
+      assertThat(flags.get() & Nbd.FLAG_READ_ONLY).isZero();
+    }
+  }
+
+  @Test
+  void programsThatLikeSeveralConnectionsCopyBothWays() throws Exception {
+    byte[] data = new byte[SIZE];
+    new Random(4).nextBytes(data);
+    Path in = Files.write(directory.resolve("in"), data);
+    Path out = directory.resolve("out");
+    HostProgram.run("nbdcopy", "--connections=4", "--flush", in, server.uri());
+    assertThat(disk.peek(0, SIZE)).isEqualTo(data);
+    HostProgram.run("nbdcopy", "--connections=4", server.uri(), out);
+    assertThat(Files.mismatch(in, out)).isEqualTo(-1);
+    try (NbdDevice one = open("one")) {
+      HostProgram.run("nbdcopy", "--connections=4", server.uri(), out);
+      assertThat(Files.mismatch(in, out)).isEqualTo(-1);
+      assertThat(HostProgram.toAnyEnd("nbdcopy", in, server.uri()).status()).isNotZero();
+      assertThat(HostProgram.toAnyEnd("qemu-io", "-fraw", server.uri(), "-cwrite 0 4k").status())
+          .isNotZero();
+      HostProgram.run("qemu-io", "-r", "-fraw", server.uri(), "-cread 0 4k");
+      write(one, 0, 5);
+    }
+    HostProgram.run("qemu-io", "-fraw", server.uri(), "-cwrite -P 6 0 4k");
+    assertThat(onDisk(0)).isEqualTo((byte) 6);
+  }
+
+  // ---- a host that dies says nothing
+
+  @Test
+  void aWriterWhoseHostDiedIsNoticedSoonAndMayNotWriteWhenItIsBack() throws Exception {
+    try (OtherHost host = OtherHost.start("qemu-io")) {
+      server.close();
+      server.alsoAt(host.near()).start();
+      Process remote =
+          host.program("qemu-io", "-fraw", server.remoteUri().toString())
+              .redirectErrorStream(true)
+              .start();
+      try (var said = remote.inputReader();
+          var tell = remote.outputWriter()) {
+        tell.write("write -P 1 0 512\n");
+        tell.flush();
+        awaitLine(said, "wrote 512/512");
+        host.pullOut();
+        try (NbdDevice two = open("two")) {
+          write(two, 0, 3);
+          host.plugIn();
+          tell.write("write -P 2 0 512\n");
+          tell.flush();
+          awaitLine(said, "write failed");
+        }
+      } finally {
+        remote.destroyForcibly().waitFor();
+      }
+      assertThat(onDisk(0)).isEqualTo((byte) 3);
+    }
+  }
+
+  private static void awaitLine(BufferedReader said, String words) throws IOException {
+    String line = said.readLine();
+    while (line != null && !line.contains(words)) {
+      line = said.readLine();
+    }
+    assertThat(line).contains(words);
+  }
+}

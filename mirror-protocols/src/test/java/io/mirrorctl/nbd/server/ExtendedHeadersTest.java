@@ -1,0 +1,118 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.nbd.RawClient.Chunk;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Requests and replies with 64-bit lengths. */
+@Timeout(GiveUp.SECONDS)
+class ExtendedHeadersTest {
+  private static final long SIZE = 1L << 40;
+  private static final int PAYLOAD = Nbd.CMD_FLAG_PAYLOAD_LEN;
+
+  private final SimDisk disk = new SimDisk("disk", SIZE);
+  private TestServer server;
+  private RawClient client;
+
+  @BeforeEach
+  void connect() throws IOException {
+    server = TestServer.start().with("vol", disk);
+    client = RawClient.greeted(server.address());
+    assertThat(client.option(Nbd.OPT_EXTENDED_HEADERS)).isEqualTo(Nbd.REP_ACK);
+  }
+
+  @AfterEach
+  void close() throws IOException {
+    client.close();
+    server.close();
+  }
+
+  private void go() throws IOException {
+    assertThat(client.meta(Nbd.OPT_SET_META_CONTEXT, "vol", Nbd.CONTEXT_BASE_ALLOCATION))
+        .isNotEmpty();
+    assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
+  }
+
+  private Chunk ask(int flags, int type, long offset, long length, byte... data)
+      throws IOException {
+    client.send(RawClient.extendedRequest(flags, type, 7, offset, length));
+    client.send(data);
+    Chunk chunk = client.extendedChunk(offset);
+    assertThat(chunk.cookie()).isEqualTo(7);
+    assertThat(chunk.isLast()).isTrue();
+    return chunk;
+  }
+
+  @Test
+  void whatIsWrittenIsReadAndEveryReplyIsAChunk() throws IOException {
+    go();
+    byte[] data = new byte[4096];
+    Arrays.fill(data, (byte) 5);
+    Chunk written = ask(PAYLOAD | Nbd.CMD_FLAG_FUA, Nbd.CMD_WRITE, 8192, 4096, data);
+    assertThat(written.type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
+    assertThat(disk.log().getLast().operation().options()).containsExactly(WriteOption.DURABLE);
+    assertThat(ask(0, Nbd.CMD_WRITE, 8192, 4096, data).error()).isZero(); // as QEMU does
+    Chunk read = ask(0, Nbd.CMD_READ, 8192, 4096);
+    assertThat(read.type()).isEqualTo(Nbd.REPLY_TYPE_OFFSET_DATA);
+    assertThat(read.buffer()).isEqualTo(ByteBuffer.allocate(4104).putLong(8192).put(data).flip());
+    assertThat(ask(0, Nbd.CMD_FLUSH, 0, 0).type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
+  }
+
+  @Test
+  void oneRequestZeroesTrimsAndDescribesMoreThanFourGigabytes() throws IOException {
+    go();
+    int part = 65_536; // so much at a time the disk takes into use
+    ask(PAYLOAD, Nbd.CMD_WRITE, 5L << 30, part, new byte[part]);
+    ask(PAYLOAD, Nbd.CMD_WRITE, 900L << 30, part, new byte[part]);
+    ByteBuffer map = ask(0, Nbd.CMD_BLOCK_STATUS, 0, SIZE).buffer();
+    assertThat(map.getInt()).isEqualTo(Negotiation.CONTEXT_ID);
+    assertThat(map.getInt()).isEqualTo(5);
+    long[] pairs = new long[10];
+    map.asLongBuffer().get(pairs);
+    assertThat(pairs)
+        .containsExactly(
+            5L << 30, 3, part, 0, (895L << 30) - part, 3, part, 0, (124L << 30) - part, 3);
+
+    assertThat(ask(0, Nbd.CMD_TRIM, 0, 6L << 30).error()).isZero();
+    assertThat(ask(0, Nbd.CMD_WRITE_ZEROES, 6L << 30, SIZE - (6L << 30)).error()).isZero();
+    map = ask(0, Nbd.CMD_BLOCK_STATUS, 0, SIZE).buffer().position(4);
+    assertThat(map).isEqualTo(ByteBuffer.allocate(20).putInt(1).putLong(SIZE).putLong(3).flip());
+  }
+
+  @Test
+  void dataThatNoCommandTakesIsReadPast() throws IOException {
+    go();
+    long before = disk.count(SimOperation.Kind.WRITE);
+    assertThat(ask(PAYLOAD, Nbd.CMD_BLOCK_STATUS, 0, 12, new byte[12]).error())
+        .isEqualTo(Nbd.EINVAL);
+    assertThat(ask(PAYLOAD, Nbd.CMD_READ, 0, 512, new byte[512]).error()).isEqualTo(Nbd.EINVAL);
+    assertThat(ask(0, Nbd.CMD_READ, 0, -512).error()).isEqualTo(Nbd.EINVAL);
+    assertThat(ask(0, Nbd.CMD_WRITE_ZEROES, 512, -512).error()).isEqualTo(Nbd.ENOSPC);
+    assertThat(ask(0, Nbd.CMD_READ, 0, 512).error()).isZero();
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isEqualTo(before);
+    client.send(RawClient.extendedRequest(PAYLOAD, Nbd.CMD_WRITE, 7, 0, -1));
+    client.assertClosed();
+  }
+
+  @Test
+  void theyTakePrecedenceOverStructuredRepliesAndNeedANewWayToChooseTheExport() throws IOException {
+    assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ERR_EXT_HEADER_REQD);
+    assertThat(client.option(Nbd.OPT_EXTENDED_HEADERS, new byte[1]).getLast().type())
+        .isEqualTo(Nbd.REP_ERR_INVALID);
+    client.sendOption(Nbd.OPT_EXPORT_NAME, new byte[] {'v', 'o', 'l'});
+    client.assertClosed();
+  }
+}

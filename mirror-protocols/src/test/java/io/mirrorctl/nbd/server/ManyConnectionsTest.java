@@ -1,0 +1,334 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import com.google.common.primitives.Bytes;
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.nbd.Hold;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.RawClient;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Random;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Connections that one thread reads: whatever one of them does, it disturbs no other. */
+@Timeout(GiveUp.SECONDS)
+class ManyConnectionsTest {
+  private static final int BLOCK = 4096;
+  private static final int BLOCKS = 64;
+
+  /** What each client has for itself. */
+  private static final int REGION = BLOCKS * BLOCK;
+
+  private static final int MANY = 12;
+
+  private final SimDisk disk = new SimDisk("disk", MANY * REGION);
+  private final BatchedDisk batched = new BatchedDisk(disk);
+  private final TestServer server =
+      TestServer.start(config -> config.withLimits(MANY + 4, 64, 64, 64 << 20), 0)
+          .with("vol", batched);
+  private final List<RawClient> clients = new ArrayList<>();
+
+  @AfterEach
+  void stop() throws IOException {
+    disk.hook(_ -> {});
+    for (RawClient client : clients) {
+      client.close();
+    }
+    server.close();
+    batched.stop();
+  }
+
+  private void connect(int count) throws IOException {
+    for (int i = 0; i < count; i++) {
+      clients.add(server.client("vol", true));
+    }
+    gather();
+  }
+
+  /** Has every client send one request at a time until one thread reads for all of them. */
+  private void gather() throws IOException {
+    gather(0);
+  }
+
+  /** The same from this client on. */
+  private void gather(int from) throws IOException {
+    while (server.server.readTogether() < clients.size() - from) {
+      for (int i = from; i < clients.size(); i++) {
+        write(clients.get(i), (long) i * REGION, 1);
+      }
+    }
+  }
+
+  private static byte[] filled(int value) {
+    byte[] data = new byte[BLOCK];
+    Arrays.fill(data, (byte) value);
+    return data;
+  }
+
+  private static void write(RawClient client, long offset, int value) throws IOException {
+    client.sendWrite(0, 1, offset, filled(value));
+    assertThat(client.error(1)).isZero();
+  }
+
+  /** Every client from this one on writes, and reads that. */
+  private void useAll(int from) throws IOException {
+    for (int i = from; i < clients.size(); i++) {
+      int value = 1 + i;
+      write(clients.get(i), (long) i * REGION, value);
+      assertThat(clients.get(i).structuredRead((long) i * REGION, BLOCK)).containsOnly(value);
+    }
+  }
+
+  private void assertNothingLeft() {
+    await().until(() -> server.server.connections() == 0);
+    assertThat(server.server.readTogether()).isZero();
+    assertThat(server.server.bytesInFlight()).isZero();
+  }
+
+  @Test
+  void aRequestThatHangsHoldsNoOtherClient() throws Exception {
+    connect(4);
+    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    clients.getFirst().sendWrite(0, 7, BLOCK, filled(7));
+    hold.awaitHeld(1);
+    useAll(1);
+    hold.release();
+    assertThat(clients.getFirst().error(7)).isZero();
+    assertThat(disk.peek(BLOCK, BLOCK)).containsOnly(7);
+  }
+
+  @Test
+  void aDiskThatHoldsWhoSubmitsHoldsNoOtherClient() throws Exception {
+    connect(4);
+    var held = new CountDownLatch(1);
+    var thaw = new CountDownLatch(1);
+    batched.submitting =
+        () -> {
+          batched.submitting = () -> {};
+          held.countDown();
+          Uninterruptibles.awaitUninterruptibly(thaw);
+        };
+    clients.getFirst().sendWrite(0, 7, BLOCK, filled(7));
+    held.await();
+    useAll(1);
+    thaw.countDown();
+    assertThat(clients.getFirst().error(7)).isZero();
+  }
+
+  @Test
+  void aClientThatStopsInTheMiddleOfARequestHoldsNoOther() throws Exception {
+    connect(4);
+    byte[] request = Bytes.concat(RawClient.request(0, Nbd.CMD_WRITE, 7, BLOCK, BLOCK), filled(7));
+    for (int stop : new int[] {10, 28, 1000}) {
+      gather();
+      clients.getFirst().send(Arrays.copyOf(request, stop));
+      useAll(1);
+      clients.getFirst().send(Arrays.copyOfRange(request, stop, request.length));
+      assertThat(clients.getFirst().error(7)).isZero();
+    }
+    assertThat(disk.peek(BLOCK, BLOCK)).containsOnly(7);
+  }
+
+  @Test
+  void aConnectionThatEndsInTheMiddleOfARequestIsGone() throws Exception {
+    for (int stop : new int[] {10, 28, 1000}) {
+      connect(4);
+      byte[] request = RawClient.request(0, Nbd.CMD_WRITE, 7, BLOCK, BLOCK);
+      RawClient leaving = clients.removeFirst();
+      leaving.send(Arrays.copyOf(request, stop));
+      useAll(0);
+      leaving.close();
+      await().until(() -> server.server.connections() == clients.size());
+    }
+    useAll(0);
+  }
+
+  @Test
+  void aClientThatDoesNotGoOnInTheMiddleOfARequestIsClosed() throws Exception {
+    var limit = Duration.ofSeconds(3);
+    try (var strict =
+            TestServer.start(config -> config.withTimes(Duration.ofMinutes(1), limit, limit), 0)
+                .with("vol", batched);
+        RawClient inHeader = strict.client("vol", true);
+        RawClient inPayload = strict.client("vol", true);
+        RawClient idle = strict.client("vol", true)) {
+      while (strict.server.readTogether() < 3) {
+        write(inHeader, 0, 1);
+        write(inPayload, REGION, 1);
+        write(idle, 2 * REGION, 1);
+      }
+      inHeader.send(Arrays.copyOf(RawClient.request(0, Nbd.CMD_WRITE, 7, 0, BLOCK), 10));
+      inPayload.send(RawClient.request(0, Nbd.CMD_WRITE, 7, REGION, BLOCK));
+      inPayload.send(new byte[1000]);
+      inHeader.assertClosed();
+      inPayload.assertClosed();
+      write(idle, 2 * REGION, 2);
+    }
+  }
+
+  @Test
+  void aClientThatTakesNoRepliesHoldsNoOther() throws Exception {
+    connect(4);
+    for (int i = 0; i < 50; i++) {
+      clients.getFirst().sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
+    }
+    useAll(1);
+    gather(1);
+    useAll(1);
+  }
+
+  @Test
+  void aClosedConnectionsWritesEndBeforeANewOneBegins() throws Exception {
+    connect(4);
+    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    clients.getFirst().sendWrite(0, 7, BLOCK, filled(7));
+    hold.awaitHeld(1);
+    clients.removeFirst().close();
+    try (RawClient next = RawClient.greeted(server.address());
+        var threads = Executors.newSingleThreadExecutor()) {
+      Future<Integer> admission = threads.submit(() -> next.go("vol").getLast().type());
+      useAll(0);
+      assertThat(admission.isDone()).isFalse();
+      hold.release();
+      assertThat(admission.get()).isEqualTo(Nbd.REP_ACK);
+      assertThat(next.simpleRead(BLOCK, BLOCK)).containsOnly(7);
+    }
+  }
+
+  /** Else a client that lost its connection would wait for as long as others are idle. */
+  @Test
+  void aNewConnectionHearsOfQuietOnesWhetherTheyAreOpen() throws Exception {
+    connect(4);
+    for (int i = 0; i < 20; i++) {
+      try (RawClient next = server.client("vol", true)) {
+        write(next, 0, i);
+      }
+    }
+    assertThat(server.server.readTogether()).isEqualTo(4);
+  }
+
+  @Test
+  void whatCannotBeginAtOnceIsDoneByAnotherThread() throws Exception {
+    connect(3);
+    RawClient client = clients.getFirst();
+    client.sendRequest(0, Nbd.CMD_FLUSH, 3, 0, 0);
+    assertThat(client.error(3)).isZero();
+    gather();
+    client.sendRequest(0, 99, 4, 0, 0);
+    assertThat(client.error(4)).isEqualTo(Nbd.EINVAL);
+    gather();
+    client.sendRequest(0, Nbd.CMD_DISC, 5, 0, 0);
+    client.assertClosed();
+    clients.removeFirst().close();
+    useAll(0);
+  }
+
+  @Test
+  void noiseEndsOneConnectionAlone() throws Exception {
+    connect(3);
+    clients.getFirst().send(new byte[100]);
+    clients.getFirst().assertClosed();
+    clients.removeFirst().close();
+    useAll(0);
+  }
+
+  @Test
+  void theServerClosesWhateverItsClientsDo() throws Exception {
+    connect(6);
+    Hold hold = Hold.uninterruptible(disk, o -> o.offset() == BLOCK);
+    clients.get(0).sendWrite(0, 7, BLOCK, filled(7));
+    hold.awaitHeld(1);
+    clients.get(1).send(RawClient.request(0, Nbd.CMD_WRITE, 8, 2 * BLOCK, BLOCK));
+    for (int i = 0; i < 50; i++) {
+      clients.get(2).sendRequest(0, Nbd.CMD_READ, i, 0, 128 << 10);
+    }
+    clients.get(3).sendWrite(0, 9, 3 * BLOCK, filled(9));
+    clients.get(3).close();
+    try (var threads = Executors.newSingleThreadExecutor()) {
+      Future<Boolean> removal =
+          threads.submit(() -> server.exports.remove("vol", Duration.ofSeconds(1)));
+      clients.get(2).receiveAll();
+      hold.release();
+      assertThat(removal.get()).isTrue();
+    }
+    assertNothingLeft();
+    assertThat(disk.peek(BLOCK, BLOCK)).containsOnly(7);
+    assertThat(disk.peek(2 * BLOCK, BLOCK)).containsOnly(0);
+  }
+
+  /** Clients that do all of it at the same time, and find what they wrote. */
+  @Test
+  void everyClientFindsWhatItWrote() throws Exception {
+    connect(2);
+    try (var threads = Executors.newCachedThreadPool()) {
+      List<Future<?>> all = new ArrayList<>();
+      for (int i = 2; i < MANY; i++) {
+        int region = i * REGION;
+        all.add(
+            threads.submit(() -> {
+              use(region, new Random(region));
+              return null;
+            }));
+      }
+      for (Future<?> one : all) {
+        one.get();
+      }
+    }
+    useAll(0);
+    for (RawClient client : clients) {
+      client.close();
+    }
+    clients.clear();
+    assertNothingLeft();
+  }
+
+  private void use(int region, Random random) throws IOException {
+    byte[] expected = new byte[BLOCKS];
+    for (int life = 0; life < 3; life++) {
+      try (RawClient client = server.client("vol", true)) {
+        for (int i = 0; i < 60; i++) {
+          int block = random.nextInt(BLOCKS);
+          long offset = region + (long) block * BLOCK;
+          switch (random.nextInt(20)) {
+            case 0 -> {
+              client.sendRequest(0, Nbd.CMD_FLUSH, i, 0, 0);
+              assertThat(client.error(i)).isZero();
+            }
+            case 1 -> { // two at a time
+              int other = (block + 1) % BLOCKS;
+              expected[block] = (byte) i;
+              expected[other] = (byte) life;
+              client.sendWrite(0, i, offset, filled(i));
+              client.sendWrite(0, i, region + (long) other * BLOCK, filled(life));
+              assertThat(client.chunk().error() + client.chunk().error()).isZero();
+            }
+            case 2, 3, 4, 5, 6, 7, 8, 9, 10 ->
+                assertThat(client.structuredRead(offset, BLOCK)).containsOnly(expected[block]);
+            default -> {
+              expected[block] = (byte) i;
+              client.sendWrite(i % 7 == 0 ? Nbd.CMD_FLAG_FUA : 0, i, offset, filled(i));
+              assertThat(client.error(i)).isZero();
+            }
+          }
+        }
+        byte[] all = client.structuredRead(region, REGION);
+        for (int block = 0; block < BLOCKS; block++) {
+          assertThat(all[block * BLOCK]).isEqualTo(expected[block]);
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,97 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.nbd.RawClient;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** One thread that reads for many connections and tells of the ends of their requests. */
+@Timeout(GiveUp.SECONDS)
+class SharedReaderTest {
+  private static final int BLOCK = 4096;
+  private static final int CLIENTS = 12;
+  private static final int ROUNDS = 120;
+
+  @TempDir private Path directory;
+
+  /** In some rounds each thread is held while it submits, so that another one reads on. */
+  private static final class Holding extends ForwardingDevice {
+    private final BlockDevice disk;
+    private int started;
+
+    Holding(BlockDevice disk) {
+      super(disk);
+      this.disk = disk;
+    }
+
+    @Override
+    public synchronized boolean start(
+        Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+      boolean begins = disk.start(batch, offset, buffer, transfer);
+      if (begins && started++ / CLIENTS % 2 == 0) {
+        batch.onSubmit(Holding::pause);
+      }
+      return begins;
+    }
+
+    private static void pause() {
+      try {
+        Thread.sleep(20); // more than it takes to bring another thread
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  /** All wait for their answers, so nothing arrives by which a thread would look for them. */
+  @Test
+  void everyRequestIsAnsweredWhicheverThreadReadsOn() throws Exception {
+    Path file = directory.resolve("disk");
+    Files.write(file, new byte[CLIENTS * BLOCK]); // not sparse, or threads write to it
+    List<RawClient> clients = new ArrayList<>();
+    try (var disk = new Holding(FileDevice.open(file, new DeviceAccess.Exclusive()));
+        var server = TestServer.start(config -> config, 0).with("vol", disk)) {
+      for (int i = 0; i < CLIENTS; i++) {
+        clients.add(server.client("vol", true));
+      }
+      while (server.server.readTogether() < CLIENTS) {
+        writeAll(clients, 0);
+      }
+      for (int round = 1; round <= ROUNDS; round++) {
+        writeAll(clients, round);
+      }
+      assertThat(server.server.readTogether()).isEqualTo(CLIENTS);
+      assertThat(clients.getFirst().structuredRead(0, CLIENTS * BLOCK)).containsOnly(ROUNDS);
+      for (RawClient client : clients) {
+        client.close();
+      }
+    }
+  }
+
+  private static void writeAll(List<RawClient> clients, int value) throws IOException {
+    byte[] data = new byte[BLOCK];
+    Arrays.fill(data, (byte) value);
+    for (int i = 0; i < clients.size(); i++) {
+      clients.get(i).sendWrite(0, value, (long) i * BLOCK, data);
+    }
+    for (RawClient client : clients) {
+      assertThat(client.error(value)).isZero();
+    }
+  }
+}

@@ -1,0 +1,80 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.SharedReader;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.function.UnaryOperator;
+
+/** A server on a Unix socket of its own, with limits that do not disturb a slow machine. */
+public final class TestServer implements Closeable {
+  private final Path directory;
+  public final NbdExports exports = new NbdExports();
+  public final NbdServer server;
+
+  private TestServer(UnaryOperator<NbdServerConfig> changes, int many) throws IOException {
+    directory = Files.createTempDirectory("nbd");
+    NbdServerConfig config =
+        NbdServerConfig.on(new Endpoint.Unix(directory.resolve("socket")))
+            .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
+    server = NbdServer.start(changes.apply(config), exports, Optional.empty(), Env.system(), many);
+  }
+
+  public static TestServer start() {
+    return start(config -> config);
+  }
+
+  public static TestServer start(UnaryOperator<NbdServerConfig> changes) {
+    return start(changes, SharedReader.usuallyMany());
+  }
+
+  /**
+   * Starts one.
+   *
+   * @param many busy connections from which on one thread reads for them
+   */
+  public static TestServer start(UnaryOperator<NbdServerConfig> changes, int many) {
+    try {
+      return new TestServer(changes, many);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  public TestServer with(String export, BlockDevice device) {
+    exports.add(export, device, "");
+    return this;
+  }
+
+  public Endpoint address() {
+    return server.addresses().getFirst();
+  }
+
+  /** For programs that take URIs. */
+  public String uri(String export) {
+    return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("socket"));
+  }
+
+  public RawClient client(String export, boolean structured) throws IOException {
+    return RawClient.onExport(address(), export, structured);
+  }
+
+  @Override
+  public void close() {
+    try {
+      server.close();
+      Files.deleteIfExists(directory.resolve("socket"));
+      Files.deleteIfExists(directory);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+}
