@@ -29,18 +29,6 @@ public record ArrayIdentity(
     boolean keepsRedo,
     boolean keepsChecksums) {
 
-  /** Of an array without checksums. */
-  public ArrayIdentity(
-      UUID uuid,
-      BitmapKind kind,
-      int slots,
-      int unit,
-      long chunkBytes,
-      long sizeBytes,
-      boolean keepsRedo) {
-    this(uuid, kind, slots, unit, chunkBytes, sizeBytes, keepsRedo, false);
-  }
-
   /** Reads it from the members at hand, as an assembly of them would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);

@@ -1,9 +1,7 @@
 package io.mirrorctl.core.array;
 
-import static com.google.common.collect.ImmutableList.toImmutableList;
 import static java.util.stream.Collectors.toSet;
 
-import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
@@ -14,15 +12,38 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The disks that an assembly may take, and those that it leaves out, whatever is wrong with them,
- * as it is to start without what is missing.
- *
- * @param notices why each was left out
+ * The opened disks that an assembly may take, and those that it leaves out, whatever is wrong with
+ * them, as it is to start without what is missing. This reads the disks; {@link AssemblyPlan}
+ * decides what each is in the array.
  */
-record Lineup(
-    ImmutableList<Candidate> candidates,
-    ImmutableList<BlockDevice> leftOut,
-    ImmutableList<String> notices) {
+final class Lineup {
+  private final List<Candidate> candidates = new ArrayList<>();
+  private final List<BlockDevice> leftOut = new ArrayList<>();
+  private final List<String> notices = new ArrayList<>();
+
+  private Lineup(List<? extends BlockDevice> devices, boolean run, boolean force)
+      throws IOException {
+    for (BlockDevice device : devices) {
+      try {
+        Candidate candidate = Candidate.admit(device, force);
+        if (run) {
+          var _ = candidate.badBlocks(); // else refused when it is to be a member
+        }
+        candidates.add(candidate);
+      } catch (IOException e) {
+        leaveOut(device, e, run);
+      }
+    }
+    List<Candidate> all = candidates();
+    for (Candidate candidate : force ? List.<Candidate>of() : all) {
+      try {
+        candidate.compareWith(all);
+      } catch (ArrayException e) {
+        candidates.remove(candidate);
+        leaveOut(candidate.device(), e, run);
+      }
+    }
+  }
 
   /**
    * Reads the disks.
@@ -35,49 +56,61 @@ record Lineup(
    */
   static Lineup read(String name, List<? extends BlockDevice> devices, boolean run, boolean force)
       throws IOException {
-    Lineup all = readAll(devices, run, force && !run);
+    Lineup all = new Lineup(devices, run, force && !run);
     if (all.candidates().isEmpty() && force) {
-      all = readAll(devices, run, true);
+      all = new Lineup(devices, run, true);
     } else if (all.candidates().isEmpty()) {
-      var _ = readAll(devices, false, false); // says what is wrong with the first
+      var _ = new Lineup(devices, false, false); // says what is wrong with the first
     }
-    return run ? all.ofOneArray(name) : all;
+    if (run) {
+      all.leaveOutOtherArrays(name);
+    }
+    return all;
   }
 
-  private static Lineup readAll(List<? extends BlockDevice> devices, boolean run, boolean force)
-      throws IOException {
-    var candidates = new ArrayList<Candidate>();
-    var leftOut = ImmutableList.<BlockDevice>builder();
-    var notices = ImmutableList.<String>builder();
-    for (BlockDevice device : devices) {
-      try {
-        Candidate candidate = Candidate.admit(device, force);
-        if (run) {
-          var _ = candidate.badBlocks(); // else refused when it is to be a member
-        }
-        candidates.add(candidate);
-      } catch (IOException e) {
-        if (!run) {
-          throw e;
-        }
-        leftOut.add(device);
-        notices.add(leftOut(device, e.getMessage()));
-      }
+  List<Candidate> candidates() {
+    return List.copyOf(candidates);
+  }
+
+  List<BlockDevice> leftOut() {
+    return List.copyOf(leftOut);
+  }
+
+  /** Why each disk was left out. */
+  List<String> notices() {
+    return List.copyOf(notices);
+  }
+
+  private void leaveOut(BlockDevice device, IOException why, boolean run) throws IOException {
+    if (!run) {
+      throw why;
     }
-    List<Candidate> all = List.copyOf(candidates);
-    for (Candidate candidate : force ? List.<Candidate>of() : all) {
-      try {
-        candidate.compareWith(all);
-      } catch (ArrayException e) {
-        if (!run) {
-          throw e;
-        }
+    leaveOut(device, why.getMessage());
+  }
+
+  private void leaveOut(BlockDevice device, String why) {
+    leftOut.add(device);
+    notices.add("left out: " + (why.startsWith(device.name()) ? why : device.name() + ": " + why));
+  }
+
+  /** Only if the name says which those are; else the plan refuses several arrays. */
+  private void leaveOutOtherArrays(String name) {
+    Set<UUID> meant =
+        candidates.stream()
+            .map(Candidate::superblock)
+            .filter(own -> own.arrayName().equals(name))
+            .map(Superblock::setUuid)
+            .collect(toSet());
+    for (Candidate candidate : candidates()) {
+      Superblock own = candidate.superblock();
+      if (meant.size() == 1 && !meant.contains(own.setUuid())) {
         candidates.remove(candidate);
-        leftOut.add(candidate.device());
-        notices.add(leftOut(candidate.device(), e.getMessage()));
+        leaveOut(
+            candidate.device(),
+            "it belongs to another array, %s (%s)"
+                .formatted(own.setName(), MdUuid.format(own.setUuid())));
       }
     }
-    return new Lineup(ImmutableList.copyOf(candidates), leftOut.build(), notices.build());
   }
 
   /**
@@ -101,48 +134,5 @@ record Lineup(
       }
     }
     return plan.with(placed, notices);
-  }
-
-  private static String leftOut(BlockDevice device, String why) {
-    return "left out: "
-        + (why.startsWith(device.name()) ? why : "%s: %s".formatted(device.name(), why));
-  }
-
-  /** Without the disks of other arrays, if the name says which those are. */
-  private Lineup ofOneArray(String name) {
-    Set<UUID> meant =
-        candidates.stream()
-            .map(Candidate::superblock)
-            .filter(own -> own.arrayName().equals(name))
-            .map(Superblock::setUuid)
-            .collect(toSet());
-    if (meant.size() != 1) {
-      return this; // which is refused if there are several arrays
-    }
-    List<Candidate> strangers =
-        candidates.stream()
-            .filter(candidate -> !meant.contains(candidate.superblock().setUuid()))
-            .toList();
-    return new Lineup(
-        candidates.stream()
-            .filter(candidate -> !strangers.contains(candidate))
-            .collect(toImmutableList()),
-        ImmutableList.<BlockDevice>builder()
-            .addAll(leftOut)
-            .addAll(strangers.stream().map(Candidate::device).toList())
-            .build(),
-        ImmutableList.<String>builder()
-            .addAll(notices)
-            .addAll(
-                strangers.stream()
-                    .map(stranger ->
-                        leftOut(
-                            stranger.device(),
-                            "it belongs to another array, %s (%s)"
-                                .formatted(
-                                    stranger.superblock().setName(),
-                                    MdUuid.format(stranger.superblock().setUuid()))))
-                    .toList())
-            .build());
   }
 }

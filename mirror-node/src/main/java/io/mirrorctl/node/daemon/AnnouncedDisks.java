@@ -5,12 +5,9 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.dlm.cluster.DiskFinder;
 import java.io.IOException;
 import java.time.Duration;
@@ -138,15 +135,8 @@ final class AnnouncedDisks {
     return uuid(name).filter(announcement.device()::equals).map(_ -> name);
   }
 
-  /** What the superblock of a disk says, if it can be read. */
   private Optional<UUID> uuid(String disk) {
-    try (BlockDevice device = disks.open(disk, new DeviceAccess.ReadOnly())) {
-      return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
-          ? Optional.of(s.deviceUuid())
-          : Optional.empty();
-    } catch (IOException e) {
-      return Optional.empty();
-    }
+    return disks.superblock(disk).map(Superblock::deviceUuid);
   }
 
   /**

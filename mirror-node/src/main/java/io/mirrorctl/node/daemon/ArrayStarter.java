@@ -9,11 +9,8 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.BadBlockLogRead;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.Coherence;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -25,7 +22,6 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
-import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -102,8 +98,16 @@ final class ArrayStarter {
           options(request).claimedBy(node),
           env);
     } catch (ArrayException e) {
-      throw e.after(MemberChoice.leftOut(notices)).about(request.array());
+      throw e.after(leftOut(notices)).about(request.array());
     }
+  }
+
+  /** The disks without which an array is started, each with the reason. */
+  private static List<String> leftOut(List<String> notices) {
+    return notices.stream()
+        .filter(notice -> notice.startsWith(ArrayDecision.LEFT_OUT))
+        .map(notice -> notice.substring(ArrayDecision.LEFT_OUT.length()))
+        .toList();
   }
 
   private ArrayIdentity identity(NodeRequest.Assemble request) throws IOException {
@@ -126,39 +130,18 @@ final class ArrayStarter {
         if (Failure.of(left.getValue()).code() == ExitCode.PROTECTED) {
           throw left.getValue();
         }
-        checkNothingNewer(left.getKey(), left.getValue(), open.devices());
-        notices.add(MemberChoice.LEFT_OUT + left.getValue().getMessage());
+        Optional<Superblock> own = disks.superblock(left.getKey());
+        List<Superblock> opened = new ArrayList<>();
+        for (BlockDevice device : open.devices()) {
+          Disks.superblock(device).ifPresent(opened::add);
+        }
+        ArrayDecision.refuseNewer(left.getValue(), own, opened);
+        notices.add(ArrayDecision.LEFT_OUT + left.getValue().getMessage());
       }
       return open.devices();
     } catch (IOException e) {
       OpenDisks.closeAfter(open, e);
       throw e;
-    }
-  }
-
-  /** A process that has a disk in use may have started the array from that disk. */
-  private void checkNothingNewer(String disk, IOException why, List<BlockDevice> others)
-      throws IOException {
-    Optional<Superblock> own = superblock(disk);
-    long events = 0;
-    for (BlockDevice other : others) {
-      if (MemberMetadata.read(other).superblock() instanceof SuperblockRead.Valid(var superblock)) {
-        events = Math.max(events, superblock.events());
-      }
-    }
-    if (own.isPresent() && own.get().events() > events) {
-      throw ArrayException.refused(
-          "%s, and the array went on there without the other disks".formatted(why.getMessage()));
-    }
-  }
-
-  private Optional<Superblock> superblock(String disk) {
-    try (BlockDevice device = disks.open(disk, new DeviceAccess.ReadOnly())) {
-      return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(var own)
-          ? Optional.of(own)
-          : Optional.empty();
-    } catch (IOException e) {
-      return Optional.empty();
     }
   }
 
@@ -227,50 +210,6 @@ final class ArrayStarter {
     return in.hasReservations()
         ? disk -> metered(disks.openReserved(disk, self))
         : disk -> metered(disks.open(disk, access, self));
-  }
-
-  /**
-   * What brings an array back now: its disks that can be read and still belong to it. A disk that
-   * cannot is left out if the superblocks of the others do not count on it.
-   *
-   * @throws IOException if they do, or it was a spare, saying why it cannot be read
-   */
-  NodeRequest.Assemble now(Reassembly wanted) throws IOException {
-    List<String> there = new ArrayList<>();
-    Set<UUID> seen = new HashSet<>();
-    IOException missed = null;
-    for (String disk : wanted.request().disks()) {
-      try (BlockDevice device = disks.open(disk, new DeviceAccess.ReadOnly())) {
-        if (member(device, wanted.array()).filter(seen::add).isPresent()) {
-          there.add(disk);
-        }
-      } catch (IOException e) {
-        if (wanted.spares().contains(disk)) {
-          throw e;
-        }
-        missed = missed == null ? e : missed;
-      }
-    }
-    try (OpenDisks looked = OpenDisks.open(disks, there, new DeviceAccess.ReadOnly())) {
-      ArrayIdentity.checkWhole(looked.devices());
-    } catch (ArrayException e) {
-      if (missed != null) {
-        missed.addSuppressed(e);
-        throw missed;
-      }
-      throw e.about(wanted.request().array());
-    }
-    return wanted.with(there);
-  }
-
-  /** The UUID of a disk that belongs to the array. */
-  private static Optional<UUID> member(BlockDevice device, UUID array) throws IOException {
-    MemberMetadata metadata = MemberMetadata.read(device);
-    return metadata.superblock() instanceof SuperblockRead.Valid(var own)
-            && own.setUuid().equals(array)
-            && !(metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt)
-        ? Optional.of(own.deviceUuid())
-        : Optional.empty();
   }
 
   private MeteredDisk metered(BlockDevice device) {

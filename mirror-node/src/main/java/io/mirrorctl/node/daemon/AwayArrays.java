@@ -25,7 +25,7 @@ final class AwayArrays {
   private static final String PATH_LOST = "path-lost";
 
   private final ConcurrentSkipListMap<String, Away> away = new ConcurrentSkipListMap<>();
-  private final ArrayStarter starter;
+  private final DiskSearch search;
   private final Door door;
   private final Env env;
   private final ReassemblyBackoff returns;
@@ -78,8 +78,8 @@ final class AwayArrays {
     boolean isShut();
   }
 
-  AwayArrays(ArrayStarter starter, Door door, Env env) {
-    this.starter = starter;
+  AwayArrays(DiskSearch search, Door door, Env env) {
+    this.search = search;
     this.door = door;
     this.env = env;
     this.returns = new ReassemblyBackoff(this::tryReturn, env);
@@ -192,9 +192,7 @@ final class AwayArrays {
    * disk that comes up after its node does.
    */
   private NodeRequest.Assemble now(Away gone) throws IOException {
-    return starter.now(
-        env.millis() - gone.sinceMillis() < SPARES_MILLIS
-            ? gone.reassembly()
-            : gone.reassembly().withoutSpares());
+    boolean awaitsSpares = env.millis() - gone.sinceMillis() < SPARES_MILLIS;
+    return (awaitsSpares ? gone.reassembly() : gone.reassembly().withoutSpares()).now(search);
   }
 }

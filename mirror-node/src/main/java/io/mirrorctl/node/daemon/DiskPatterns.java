@@ -12,6 +12,7 @@ import java.nio.file.Files;
 import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -118,14 +119,17 @@ final class DiskPatterns {
   /** Without names that lead to the disk of an earlier one. */
   static List<String> distinct(List<String> disks) {
     Map<Object, String> found = new LinkedHashMap<>();
-    disks.forEach(
-        disk -> found.putIfAbsent(NbdUri.looksLike(disk) ? disk : real(Path.of(disk)), disk));
+    disks.forEach(disk -> found.putIfAbsent(identity(disk), disk));
     return List.copyOf(found.values());
   }
 
-  /** Whether two names lead to one disk. */
-  static boolean isSame(String one, String other) {
-    return distinct(List.of(one, other)).size() == 1;
+  /** Whether one of the names leads to this disk. */
+  static boolean isAmong(String disk, Collection<String> names) {
+    return names.stream().map(DiskPatterns::identity).anyMatch(identity(disk)::equals);
+  }
+
+  private static Object identity(String disk) {
+    return NbdUri.looksLike(disk) ? disk : real(Path.of(disk));
   }
 
   private static List<Path> paths(String pattern) {

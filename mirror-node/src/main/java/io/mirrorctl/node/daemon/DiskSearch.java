@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLogRead;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderRead;
 import io.mirrorctl.core.format.BitmapKind;
@@ -18,11 +19,10 @@ import io.mirrorctl.core.format.Trace;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.Collection;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -85,6 +85,28 @@ public final class DiskSearch {
       BitmapKind kind,
       String cluster,
       ImmutableList<Trace> traces) {
+    UUID array() {
+      return superblock.setUuid();
+    }
+
+    UUID device() {
+      return superblock.deviceUuid();
+    }
+
+    /** What its superblock calls the array, without the host. */
+    String arrayName() {
+      return superblock.arrayName();
+    }
+
+    /** Whether another disk may have its name after the next boot. */
+    boolean hasKernelsName() {
+      return DeviceNames.HOST.isKernels(disk);
+    }
+
+    /** Whether one of these names leads to it. */
+    boolean isAt(Collection<String> names) {
+      return DiskPatterns.isAmong(disk, names);
+    }
 
     /** Whether the array has gone on since the disk was as it is, as the other one shows. */
     boolean isOlderThan(Found other) {
@@ -105,14 +127,14 @@ public final class DiskSearch {
    * @param leftOut those that could not be read, or that somebody else may have taken since they
    *     were members, each with the reason
    */
-  record Look(int looked, ImmutableList<Found> members, ImmutableList<String> leftOut) {
+  record Result(int looked, ImmutableList<Found> members, ImmutableList<String> leftOut) {
     boolean has(UUID array) {
-      return members.stream().anyMatch(found -> found.superblock().setUuid().equals(array));
+      return members.stream().anyMatch(found -> found.array().equals(array));
     }
 
     /** The same with members that were found elsewhere. */
-    Look with(List<Found> more) {
-      return new Look(
+    Result with(List<Found> more) {
+      return new Result(
           looked + more.size(),
           ImmutableList.<Found>builder().addAll(members).addAll(more).build(),
           leftOut);
@@ -129,8 +151,12 @@ public final class DiskSearch {
     /** Why it is no member of the array that it was named for, with its name. */
     String whyNot();
 
-    /** It belongs to an array. */
-    record Member(Found found) implements Sight {
+    /**
+     * It belongs to an array.
+     *
+     * @param hasCorruptLog its bad-block log cannot be read, so an assembly refuses it
+     */
+    record Member(Found found, boolean hasCorruptLog) implements Sight {
       @Override
       public Optional<Found> member() {
         return Optional.of(found);
@@ -139,10 +165,7 @@ public final class DiskSearch {
       @Override
       public String whyNot() {
         return "%s belongs to array %s (%s)"
-            .formatted(
-                found.disk(),
-                found.superblock().arrayName(),
-                MdUuid.format(found.superblock().setUuid()));
+            .formatted(found.disk(), found.arrayName(), MdUuid.format(found.array()));
       }
     }
 
@@ -162,11 +185,6 @@ public final class DiskSearch {
     return DiskPatterns.check(pattern);
   }
 
-  /** Whether there is nowhere to look. */
-  boolean isEmpty() {
-    return patterns.isEmpty();
-  }
-
   /**
    * The path or URL of the disk with this device UUID. Empty if there is none, or if there are
    * several: which of two copies is meant is not for this node to guess, and the log names them.
@@ -174,7 +192,7 @@ public final class DiskSearch {
   public Optional<String> find(UUID device) {
     List<String> found =
         look().members().stream()
-            .filter(member -> member.superblock().deviceUuid().equals(device))
+            .filter(member -> member.device().equals(device))
             .map(Found::disk)
             .toList();
     if (found.size() > 1) {
@@ -189,12 +207,12 @@ public final class DiskSearch {
   }
 
   /** Looks at all disks. */
-  Look look() {
+  Result look() {
     List<String> names = disks();
     List<Sight> sights = look(names);
-    return new Look(
+    return new Result(
         names.size(),
-        members(sights),
+        FoundDisks.among(sights).list(),
         sights.stream()
             .filter(Sight.LeftOut.class::isInstance)
             .map(Sight::whyNot)
@@ -206,20 +224,6 @@ public final class DiskSearch {
     return DiskPatterns.expand(patterns);
   }
 
-  static ImmutableList<Found> members(List<Sight> sights) {
-    return sights.stream().flatMap(sight -> sight.member().stream()).collect(toImmutableList());
-  }
-
-  /** The members of one array among what was found, each once, by the kernel's names. */
-  static ImmutableList<Found> ofArray(UUID array, List<List<Found>> found) {
-    Map<String, Found> disks = new TreeMap<>();
-    found.stream()
-        .flatMap(List::stream)
-        .filter(member -> member.superblock().setUuid().equals(array))
-        .forEach(member -> disks.putIfAbsent(DeviceNames.HOST.present(member.disk()), member));
-    return ImmutableList.copyOf(disks.values());
-  }
-
   /** Looks at these disks, whatever is configured. */
   ImmutableList<Sight> look(List<String> names) {
     return look(names, true);
@@ -228,6 +232,11 @@ public final class DiskSearch {
   /** Looks at disks of which somebody says that they are members; whether to take them is left. */
   ImmutableList<Sight> lookAtNamed(List<String> names) {
     return look(names, false);
+  }
+
+  /** Opens disks for reading. */
+  OpenDisks open(List<String> names) throws IOException {
+    return OpenDisks.open(names, opener);
   }
 
   /**
@@ -278,7 +287,8 @@ public final class DiskSearch {
                     superblock,
                     metadata.bitmapKind(),
                     cluster(metadata),
-                    traces(device, metadata)));
+                    traces(device, metadata)),
+                metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt);
         case SuperblockRead.Absent absent ->
             new Sight.Stranger("%s is no member of an array: %s".formatted(disk, absent.reason()));
         case SuperblockRead.Corrupt corrupt ->

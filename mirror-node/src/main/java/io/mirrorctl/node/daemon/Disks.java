@@ -9,6 +9,9 @@ import io.mirrorctl.core.block.ReservationKey;
 import io.mirrorctl.core.block.ReservedDisk;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -19,6 +22,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
+import java.util.Optional;
 
 /** Disks as users name them: a file, a block device or an NBD URL. */
 public final class Disks {
@@ -120,6 +124,22 @@ public final class Disks {
       }
       throw e;
     }
+  }
+
+  /** The superblock of a disk, if it can be opened and has one. */
+  Optional<Superblock> superblock(String disk) {
+    try (BlockDevice device = open(disk, new DeviceAccess.ReadOnly())) {
+      return superblock(device);
+    } catch (IOException e) {
+      return Optional.empty();
+    }
+  }
+
+  /** The superblock of an open disk, if it has one. */
+  static Optional<Superblock> superblock(BlockDevice device) throws IOException {
+    return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(var own)
+        ? Optional.of(own)
+        : Optional.empty();
   }
 
   /** Names of files are bytes, of which a search may have found some that make no text. */

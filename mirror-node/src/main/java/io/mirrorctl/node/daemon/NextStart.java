@@ -112,7 +112,7 @@ final class NextStart {
   }
 
   private void keep(NodeArray array) {
-    if (!MemberChoice.isLookedInto(array.request())) {
+    if (!ArrayDecision.isLookedInto(array.request())) {
       last.keep(array.name(), new LastDisks.Last(array.uuid(), names(array), array.holders()));
     } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
       // a look at some disks does not say that the others were given up

@@ -100,14 +100,10 @@ public final class Node implements Closeable {
         new ArrayStarter(config.name(), config.diskTimeout(), disks, seat, announcements, env);
     var startup = new StartupArrays(config.arrays(), config.scan());
     var last = new LastDisks(config.scan().last());
+    var catalog = new DiskCatalog(search, startup, last, DeviceNames.HOST::all);
     this.arrays =
         new NodeArrays(
-            exports,
-            starter,
-            new MemberFinder(search, startup, last, DeviceNames.HOST::all),
-            new NextStart(startup, last, events, env),
-            events,
-            env);
+            exports, starter, catalog, new NextStart(startup, last, events, env), events, env);
     this.targets =
         targets(
             config,
@@ -124,8 +120,8 @@ public final class Node implements Closeable {
         new Scans(
             config.name(),
             config.scan(),
-            search,
-            new ArrayChoice.Looker(seat.map(ClusterSeat::cluster), HostName.ours()),
+            catalog,
+            new ScanDecision.Looker(seat.map(ClusterSeat::cluster), HostName.ours()),
             arrays,
             env);
     var slots = new SlotNames(config.name(), seat);

@@ -132,7 +132,7 @@ final class NodeArray {
     boolean isMended = wasDegraded && !status().degraded();
     return Stream.concat(
             notices.stream()
-                .filter(notice -> !isMended || !notice.startsWith(MemberChoice.LEFT_OUT)),
+                .filter(notice -> !isMended || !notice.startsWith(ArrayDecision.LEFT_OUT)),
             mirror.array().notices().stream())
         .toList();
   }

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon;
 
+import static java.util.stream.Collectors.toSet;
+
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
@@ -16,6 +18,7 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -38,7 +41,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   private final NbdExports exports;
   private final LunClaims claims;
   private final ArrayStarter starter;
-  private final MemberFinder finder;
+  private final DiskCatalog catalog;
   private final NextStart next;
   private final EventFeed events;
   private final Env env;
@@ -56,18 +59,18 @@ final class NodeArrays implements ClusterSeat.Tenant {
   NodeArrays(
       NbdExports exports,
       ArrayStarter starter,
-      MemberFinder finder,
+      DiskCatalog catalog,
       NextStart next,
       EventFeed events,
       Env env) {
     this.exports = exports;
     this.claims = new LunClaims(exports);
     this.starter = starter;
-    this.finder = finder;
+    this.catalog = catalog;
     this.next = next;
     this.events = events;
     this.env = env;
-    this.away = new AwayArrays(starter, new Back(), env);
+    this.away = new AwayArrays(catalog.search(), new Back(), env);
     this.namesakes = starter.namesakes(running::values);
   }
 
@@ -128,11 +131,6 @@ final class NodeArrays implements ClusterSeat.Tenant {
   /** What keeps them out of use. */
   List<WaitSources.Away> away() {
     return away.reasons();
-  }
-
-  /** See {@link MemberFinder#onHost}. */
-  List<DiskSearch.Found> onHost(List<UUID> arrays) {
-    return finder.onHost(arrays);
   }
 
   /** What the node's configuration lacks to find the array as it is. */
@@ -205,7 +203,9 @@ final class NodeArrays implements ClusterSeat.Tenant {
   private NodeArray start(
       NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted)
       throws IOException {
-    MemberChoice chosen = finder.choose(now, wanted, running.values());
+    Set<String> renamed =
+        all().stream().filter(one -> !one.isCalledSoOnDisk()).map(NodeArray::name).collect(toSet());
+    ArrayDecision chosen = catalog.decide(now, wanted, renamed);
     if (!now.readOnly()) {
       for (String disk : chosen.disks()) {
         checkNotRunning(disk);
@@ -403,7 +403,8 @@ final class NodeArrays implements ClusterSeat.Tenant {
       Reassembly back = withdraw(array, reason, true);
       boolean started = false;
       try {
-        NodeArray again = start(back.request(), starter.now(back), Optional.of(back.array()));
+        NodeArray again =
+            start(back.request(), back.now(catalog.search()), Optional.of(back.array()));
         started = true;
         return again;
       } finally {

@@ -108,7 +108,7 @@ final class PresentConfig {
   private static void cover(List<String> disks, Set<String> places) {
     List<String> covered = DiskPatterns.expand(List.copyOf(places));
     disks.stream()
-        .filter(disk -> covered.stream().noneMatch(one -> DiskPatterns.isSame(one, disk)))
+        .filter(disk -> !DiskPatterns.isAmong(disk, covered))
         .map(DeviceNames.HOST::pattern)
         .forEach(places::add);
   }

@@ -43,8 +43,8 @@ final class Scans {
 
   private final String node;
   private final ScanConfig config;
-  private final DiskSearch search;
-  private final ArrayChoice.Looker looker;
+  private final DiskCatalog catalog;
+  private final ScanDecision.Looker looker;
   private final NodeArrays arrays;
   private final Env env;
   private final long sinceMillis;
@@ -68,13 +68,13 @@ final class Scans {
   Scans(
       String node,
       ScanConfig config,
-      DiskSearch search,
-      ArrayChoice.Looker looker,
+      DiskCatalog catalog,
+      ScanDecision.Looker looker,
       NodeArrays arrays,
       Env env) {
     this.node = node;
     this.config = config;
-    this.search = search;
+    this.catalog = catalog;
     this.looker = looker;
     this.arrays = arrays;
     this.env = env;
@@ -186,7 +186,7 @@ final class Scans {
 
   /** Looks at the disks and assembles what is configured, or what is there. */
   ScanResult scan() throws IOException, InterruptedException {
-    if (search.isEmpty() && config.arrays().isEmpty()) {
+    if (config.disks().isEmpty() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
           "node %s is not told where to look; start it with --config FILE in which disks: or arrays: says so"
               .formatted(node));
@@ -204,19 +204,18 @@ final class Scans {
     scanning.lockInterruptibly();
     try {
       Map<String, UUID> running = running();
-      DiskSearch.Look configured = search.look();
-      List<UUID> unseen =
-          wanted.stream()
-              .flatMap(array -> array.uuid().stream())
-              .filter(uuid -> !running.containsValue(uuid) && !configured.has(uuid))
-              .toList();
-      DiskSearch.Look look = configured.with(arrays.onHost(unseen));
-      List<ArrayChoice> choices =
+      DiskSearch.Result look =
+          catalog.scan(
+              wanted.stream()
+                  .flatMap(array -> array.uuid().stream())
+                  .filter(uuid -> !running.containsValue(uuid))
+                  .toList());
+      List<ScanDecision> choices =
           config.arrays().isEmpty()
-              ? ArrayChoice.found(look, running, looker)
-              : ArrayChoice.configured(wanted, look, running);
+              ? ScanDecision.found(look, running, looker)
+              : ScanDecision.configured(wanted, look, running);
       List<ScanResult.Entry> entries = new ArrayList<>();
-      for (ArrayChoice choice : choices) {
+      for (ScanDecision choice : choices) {
         if (unwanted.getAsBoolean()) {
           break;
         }
@@ -232,15 +231,15 @@ final class Scans {
     return arrays.all().stream().collect(toMap(NodeArray::name, NodeArray::uuid));
   }
 
-  private ScanResult.Entry carryOut(ArrayChoice choice) throws InterruptedException {
+  private ScanResult.Entry carryOut(ScanDecision choice) throws InterruptedException {
     return switch (choice.verdict()) {
-      case ArrayChoice.Verdict.Running _ ->
+      case ScanDecision.Verdict.Running _ ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.RUNNING, null);
-      case ArrayChoice.Verdict.Missing(String reason) ->
+      case ScanDecision.Verdict.Missing(String reason) ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.FAILED, reason);
-      case ArrayChoice.Verdict.Foreign(String reason) ->
+      case ScanDecision.Verdict.Foreign(String reason) ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.FOREIGN, reason);
-      case ArrayChoice.Verdict.Start(NodeRequest.Assemble request) -> {
+      case ScanDecision.Verdict.Start(NodeRequest.Assemble request) -> {
         try {
           UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
           yield entry(choice.name(), Optional.of(uuid), ScanResult.Outcome.ASSEMBLED, null);

@@ -60,9 +60,7 @@ final class StartupArrays {
     List<String> covered =
         entry.get().uuid().isPresent() ? DiskPatterns.expand(patterns) : entry.get().disks();
     List<String> missed =
-        disks.stream()
-            .filter(disk -> covered.stream().noneMatch(one -> DiskPatterns.isSame(one, disk)))
-            .toList();
+        disks.stream().filter(disk -> !DiskPatterns.isAmong(disk, covered)).toList();
     return missed.isEmpty()
         ? Optional.empty()
         : Optional.of(

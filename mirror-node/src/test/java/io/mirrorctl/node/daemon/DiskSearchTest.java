@@ -52,7 +52,7 @@ class DiskSearchTest {
         Arrays.stream(patterns).map(Object::toString).toList(), Disks.DEFAULT, Env.system());
   }
 
-  private static List<String> disks(DiskSearch.Look look) {
+  private static List<String> disks(DiskSearch.Result look) {
     return look.members().stream().map(DiskSearch.Found::disk).toList();
   }
 
@@ -74,7 +74,7 @@ class DiskSearchTest {
     file("c.img");
     members(BitmapKind.INTERNAL, file("d.raw"));
 
-    DiskSearch.Look look = search(directory.resolve("*.img")).look();
+    DiskSearch.Result look = search(directory.resolve("*.img")).look();
 
     assertThat(look.looked()).isEqualTo(3);
     assertThat(look.leftOut()).isEmpty();
@@ -162,7 +162,7 @@ class DiskSearchTest {
     String away = "nbd+unix:///a?socket=" + directory.resolve("away.sock");
 
     try (var _ = DiskServer.start(config, Env.system())) {
-      DiskSearch.Look look = search(away, there).look();
+      DiskSearch.Result look = search(away, there).look();
 
       assertThat(disks(look)).containsExactly(there);
       assertThat(look.leftOut()).singleElement().asString().contains("away.sock");

@@ -32,7 +32,7 @@ class NodeArraysTest {
     return new NodeArrays(
         exports,
         new ArrayStarter("n1", Duration.ofSeconds(30), disks, Optional.empty(), announced, env),
-        new MemberFinder(search, startup, last, List::of),
+        new DiskCatalog(search, startup, last, List::of),
         new NextStart(startup, last, events, env),
         events,
         env);

@@ -11,7 +11,6 @@ import java.util.Collection;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -24,7 +23,7 @@ import java.util.stream.Stream;
  * @param name on this node
  * @param uuid the array, if it was seen or is configured
  */
-record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
+record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   /** What to do. */
   sealed interface Verdict {
@@ -50,29 +49,25 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
   record Looker(Optional<String> cluster, String host) {}
 
   /** The configured arrays, in their order. */
-  static List<ArrayChoice> configured(
-      Collection<WantedArray> wanted, DiskSearch.Look look, Map<String, UUID> running) {
-    List<ArrayChoice> choices = new ArrayList<>();
+  static List<ScanDecision> configured(
+      Collection<WantedArray> wanted, DiskSearch.Result look, Map<String, UUID> running) {
+    List<ScanDecision> choices = new ArrayList<>();
     for (WantedArray array : wanted) {
       boolean runs =
           running.containsKey(array.name())
               || array.uuid().filter(running::containsValue).isPresent();
       Optional<UUID> uuid = array.uuid().or(() -> Optional.ofNullable(running.get(array.name())));
       choices.add(
-          new ArrayChoice(array.name(), uuid, runs ? new Verdict.Running() : start(array, look)));
+          new ScanDecision(array.name(), uuid, runs ? new Verdict.Running() : start(array, look)));
     }
     return choices;
   }
 
-  private static Verdict start(WantedArray array, DiskSearch.Look look) {
+  private static Verdict start(WantedArray array, DiskSearch.Result look) {
     if (array.uuid().isEmpty()) {
       return new Verdict.Start(array.from(array.disks()));
     }
-    List<String> members =
-        look.members().stream()
-            .filter(found -> found.superblock().setUuid().equals(array.uuid().get()))
-            .map(DiskSearch.Found::disk)
-            .toList();
+    List<String> members = new FoundDisks(look.members()).ofArray(array.uuid().get()).names();
     return members.isEmpty()
         ? new Verdict.Missing(
             "%s is a member of %s%s"
@@ -89,34 +84,34 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /** All arrays of which a disk was seen, in the order of their disks. */
-  static List<ArrayChoice> found(DiskSearch.Look look, Map<String, UUID> running, Looker looker) {
-    Map<UUID, List<DiskSearch.Found>> groups = new LinkedHashMap<>();
-    for (DiskSearch.Found found : look.members()) {
-      groups.computeIfAbsent(found.superblock().setUuid(), _ -> new ArrayList<>()).add(found);
-    }
+  static List<ScanDecision> found(
+      DiskSearch.Result look, Map<String, UUID> running, Looker looker) {
+    var all = new FoundDisks(look.members());
     Map<UUID, String> names = new HashMap<>();
     running.forEach((name, uuid) -> names.put(uuid, name));
-    List<ArrayChoice> choices = new ArrayList<>();
-    groups.forEach((uuid, members) -> {
-      DiskSearch.Found freshest = freshest(members);
-      choices.add(
-          names.containsKey(uuid)
-              ? new ArrayChoice(names.get(uuid), Optional.of(uuid), new Verdict.Running())
-              : new ArrayChoice(
-                  freshest.superblock().arrayName(),
-                  Optional.of(uuid),
-                  verdict(freshest, members, looker)));
-    });
+    List<ScanDecision> choices =
+        all.arrays().stream()
+            .map(uuid ->
+                names.containsKey(uuid)
+                    ? new ScanDecision(names.get(uuid), Optional.of(uuid), new Verdict.Running())
+                    : of(all.ofArray(uuid), looker))
+            .toList();
     return choices.stream().map(choice -> choice.ifOnlyOne(choices, running)).toList();
   }
 
-  /** What it says counts, whichever disk was seen first. */
-  private static DiskSearch.Found freshest(List<DiskSearch.Found> members) {
-    return Collections.max(members, Comparator.comparingLong(found -> found.superblock().events()));
+  /** What the freshest superblock says counts, whichever disk was seen first. */
+  private static ScanDecision of(FoundDisks members, Looker looker) {
+    DiskSearch.Found freshest =
+        Collections.max(
+            members.list(), Comparator.comparingLong(found -> found.superblock().events()));
+    return new ScanDecision(
+        freshest.arrayName(),
+        Optional.of(freshest.array()),
+        verdict(freshest, members.names(), looker));
   }
 
   /** Of several arrays with one name none is taken: their order says nothing. */
-  private ArrayChoice ifOnlyOne(List<ArrayChoice> all, Map<String, UUID> running) {
+  private ScanDecision ifOnlyOne(List<ScanDecision> all, Map<String, UUID> running) {
     if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
       return this;
     }
@@ -131,7 +126,7 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
             .toList();
     return others.isEmpty()
         ? this
-        : new ArrayChoice(
+        : new ScanDecision(
             name,
             uuid,
             new Verdict.Missing(
@@ -149,10 +144,8 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
             disks.stream().map(DeviceNames.HOST::best).map(ShellWord::of).collect(joining(" ")));
   }
 
-  private static Verdict verdict(
-      DiskSearch.Found freshest, List<DiskSearch.Found> members, Looker looker) {
-    String name = freshest.superblock().arrayName();
-    List<String> disks = members.stream().map(DiskSearch.Found::disk).toList();
+  private static Verdict verdict(DiskSearch.Found freshest, List<String> disks, Looker looker) {
+    String name = freshest.arrayName();
     Optional<Verdict> foreign =
         freshest.kind() == BitmapKind.CLUSTERED
             ? otherCluster(freshest, looker)
@@ -187,7 +180,7 @@ record ArrayChoice(String name, Optional<UUID> uuid, Verdict verdict) {
     if (HostName.isMeant(host, looker.host())) {
       return Optional.empty();
     }
-    String name = member.superblock().arrayName();
+    String name = member.arrayName();
     return foreign(
         "%s, which may have it in use; if it is this node's, start it by %s, or name it in the configuration file, by its uuid"
             .formatted(

@@ -5,8 +5,10 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
@@ -20,6 +22,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.Random;
+import java.util.Set;
 import java.util.UUID;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -28,7 +31,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 @Tag("safety")
-class MemberFinderTest {
+class ArrayDecisionTest {
   private static final List<String> ARRAYS = List.of("one", "two", "three");
   private static final int MEMBERS = 2;
 
@@ -80,8 +83,8 @@ class MemberFinderTest {
   }
 
   /** The names of the arrays to which disks belong that would be opened. */
-  private List<String> owners(MemberChoice chosen) {
-    return DiskSearch.members(search.look(chosen.disks())).stream()
+  private List<String> owners(ArrayDecision chosen) {
+    return FoundDisks.among(search.look(chosen.disks())).list().stream()
         .map(found -> found.superblock().arrayName())
         .distinct()
         .toList();
@@ -101,8 +104,8 @@ class MemberFinderTest {
       }
       int gone = random.nextInt(3);
       rename(names, gone, random);
-      var finder =
-          new MemberFinder(
+      var catalog =
+          new DiskCatalog(
               search,
               new StartupArrays(wanted, ScanConfig.NONE),
               new LastDisks(Optional.empty()),
@@ -110,7 +113,7 @@ class MemberFinderTest {
 
       for (NodeRequest.Assemble request : wanted) {
         try {
-          MemberChoice chosen = finder.choose(request, Optional.empty(), List.of());
+          ArrayDecision chosen = catalog.decide(request, Optional.empty(), Set.of());
           List<String> owners = owners(chosen);
           if (owners.size() == 1) { // else an assembly refuses it
             assertThat(owners).as("round %d: %s", round, chosen).containsExactly(request.array());
@@ -128,13 +131,13 @@ class MemberFinderTest {
   }
 
   /** A node that had this array on these disks, while the host has others. */
-  private MemberFinder after(String array, List<Path> disks, List<Path> devices) {
+  private DiskCatalog after(String array, List<Path> disks, List<Path> devices) {
     var last = new LastDisks(Optional.empty());
     last.keep(
         array,
         new LastDisks.Last(
             uuid(devices.getFirst()), ImmutableList.copyOf(paths(disks)), ImmutableList.of()));
-    return new MemberFinder(
+    return new DiskCatalog(
         search,
         new StartupArrays(List.of(request(array, disks, false)), ScanConfig.NONE),
         last,
@@ -150,9 +153,9 @@ class MemberFinderTest {
       devices.add(Files.move(disk, other.resolve("x" + disk.getFileName())));
     }
 
-    MemberChoice chosen =
+    ArrayDecision chosen =
         after("one", disks, devices)
-            .choose(request("one", disks, false), Optional.empty(), List.of());
+            .decide(request("one", disks, false), Optional.empty(), Set.of());
 
     assertThat(chosen.disks()).containsExactlyElementsOf(paths(devices));
     assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have changed places"));
@@ -166,20 +169,20 @@ class MemberFinderTest {
     LocalMirror.assemble(disks.toArray(Path[]::new)).close();
     Path moved = Files.move(disks.get(0), directory.resolve("moved"));
     Files.delete(disks.get(1));
-    MemberFinder finder = after("one", disks, List.of(copy, moved));
+    DiskCatalog catalog = after("one", disks, List.of(copy, moved));
 
-    assertThat(finder.onHost(List.of(uuid(moved))))
+    assertThat(catalog.scan(List.of(uuid(moved))).members())
         .extracting(DiskSearch.Found::disk)
         .containsExactly(moved.toString());
     assertThatThrownBy(
-            () -> finder.choose(request("one", disks, false), Optional.empty(), List.of()))
+            () -> catalog.decide(request("one", disks, false), Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .message()
         .doesNotContain("--force");
   }
 
   /** When the array was last in use here, only the second disk held all data. */
-  private MemberFinder afterTheFirstWasGivenUp(List<Path> disks) {
+  private DiskCatalog afterTheFirstWasGivenUp(List<Path> disks) {
     var last = new LastDisks(Optional.empty());
     last.keep(
         "one",
@@ -187,18 +190,18 @@ class MemberFinderTest {
             uuid(disks.get(0)),
             ImmutableList.of(disks.get(1).toString()),
             ImmutableList.of(superblock(disks.get(1)).deviceUuid())));
-    return new MemberFinder(search, new StartupArrays(List.of(), ScanConfig.NONE), last, List::of);
+    return new DiskCatalog(search, new StartupArrays(List.of(), ScanConfig.NONE), last, List::of);
   }
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aDiskThatWasGivenUpDoesNotStartTheArrayAlone(BitmapKind kind) throws Exception {
     List<Path> disks = create("one", kind);
-    MemberFinder finder = afterTheFirstWasGivenUp(disks);
+    DiskCatalog catalog = afterTheFirstWasGivenUp(disks);
     Files.delete(disks.get(1));
     NodeRequest.Assemble request = request("one", List.of(disks.get(0)), true);
 
-    assertThatThrownBy(() -> finder.choose(request, Optional.empty(), List.of()))
+    assertThatThrownBy(() -> catalog.decide(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining(
             "had been given up when the array was last in use here, on " + disks.get(1));
@@ -208,7 +211,7 @@ class MemberFinderTest {
   @Test
   void aDiskThatCameBackElsewhereAndWentOnAloneStartsTheArray() throws Exception {
     List<Path> disks = create("one");
-    MemberFinder finder = afterTheFirstWasGivenUp(disks);
+    DiskCatalog catalog = afterTheFirstWasGivenUp(disks);
     try (LocalMirror elsewhere = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       elsewhere.array().members().fail(disks.get(1).toString());
       elsewhere.write(0, ByteBuffer.allocate(4096));
@@ -216,8 +219,8 @@ class MemberFinderTest {
     Files.delete(disks.get(1));
 
     assertThat(
-            finder
-                .choose(request("one", List.of(disks.get(0)), true), Optional.empty(), List.of())
+            catalog
+                .decide(request("one", List.of(disks.get(0)), true), Optional.empty(), Set.of())
                 .disks())
         .containsExactly(disks.get(0).toString());
   }
@@ -228,9 +231,41 @@ class MemberFinderTest {
     Path copy = Files.copy(disks.get(1), directory.resolve("copy"));
     List<Path> devices = List.of(disks.get(0), disks.get(1), copy);
 
-    assertThat(after("one", disks, devices).onHost(List.of(uuid(copy))))
+    assertThat(after("one", disks, devices).scan(List.of(uuid(copy))).members())
         .extracting(DiskSearch.Found::disk)
         .containsExactly(disks.get(0).toString());
+  }
+
+  @Test
+  void aSpareAloneIsRefusedWithTheMemberThatIsGone() throws Exception {
+    List<Path> disks = create("one");
+    try (OpenDisks open = OpenDisks.toOverwrite(Disks.DEFAULT, paths(disks))) {
+      List<BlockDevice> devices = open.devices();
+      ArrayCreation.plan(
+              new ArrayCreation.Request(
+                  "host:one",
+                  devices.subList(0, 1),
+                  devices.subList(1, 2),
+                  List.of(),
+                  BitmapKind.INTERNAL,
+                  1,
+                  "",
+                  1 << 20,
+                  0,
+                  true,
+                  true,
+                  false),
+              Env.system())
+          .overwrite();
+    }
+    assertThat(superblock(disks.get(1)).isActive()).isFalse();
+    DiskCatalog catalog = after("one", disks, disks);
+    Files.delete(disks.get(0));
+
+    assertThatThrownBy(
+            () -> catalog.decide(request("one", disks, false), Optional.empty(), Set.of()))
+        .isInstanceOf(ArrayException.class)
+        .hasMessageContaining(disks.get(0).toString());
   }
 
   private static List<String> paths(List<Path> disks) {
@@ -242,45 +277,7 @@ class MemberFinderTest {
   }
 
   private Superblock superblock(Path disk) {
-    return DiskSearch.members(search.look(paths(List.of(disk)))).getFirst().superblock();
-  }
-
-  /** All disks of a search are known, and no more than that. */
-  private record Known(List<DiskSearch.Found> known) implements KnownDisks {
-    @Override
-    public List<String> unusable(UUID array) {
-      return List.of();
-    }
-
-    @Override
-    public List<DiskSearch.Found> host() {
-      return List.of();
-    }
-
-    @Override
-    public List<DiskSearch.Found> beside() {
-      return List.of();
-    }
-
-    @Override
-    public Optional<LastDisks.Last> last(String name) {
-      return Optional.empty();
-    }
-
-    @Override
-    public List<String> places(UUID array) {
-      return List.of();
-    }
-
-    @Override
-    public Optional<String> option(List<String> disks) {
-      return Optional.empty();
-    }
-
-    @Override
-    public Optional<String> claim(UUID array, String calledItself) {
-      return Optional.empty();
-    }
+    return FoundDisks.among(search.look(paths(List.of(disk)))).list().getFirst().superblock();
   }
 
   @Test
@@ -288,11 +285,16 @@ class MemberFinderTest {
     List<Path> disks = create(ARRAYS.getFirst());
     NodeRequest.Assemble request = request(ARRAYS.getFirst(), disks, false);
     Path away = Files.move(disks.getLast(), directory.resolve("away"));
-    List<DiskSearch.Sight> early = search.lookAtNamed(request.disks());
+    DiskCatalog.Look early =
+        new DiskCatalog(
+                search,
+                new StartupArrays(List.of(request), ScanConfig.NONE),
+                new LastDisks(Optional.empty()),
+                List::of)
+            .look(request, Set.of());
     Files.move(away, disks.getLast());
-    var known = new Known(DiskSearch.members(search.look(request.disks())));
 
-    MemberChoice chosen = MemberChoice.of(request, early, Optional.empty(), known);
+    ArrayDecision chosen = ArrayDecision.of(request, Optional.empty(), early);
 
     assertThat(chosen.disks()).containsExactlyElementsOf(request.disks());
     assertThat(chosen.notices()).isEmpty();

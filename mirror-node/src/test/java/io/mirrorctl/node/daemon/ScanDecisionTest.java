@@ -13,12 +13,13 @@ import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
 
-class ArrayChoiceTest {
+class ScanDecisionTest {
   private static final UUID ONE = new UUID(1, 1);
   private static final UUID TWO = new UUID(2, 2);
-  private static final ArrayChoice.Looker ALONE = new ArrayChoice.Looker(Optional.empty(), "here");
-  private static final ArrayChoice.Looker IN_LAB =
-      new ArrayChoice.Looker(Optional.of("lab"), "here");
+  private static final ScanDecision.Looker ALONE =
+      new ScanDecision.Looker(Optional.empty(), "here");
+  private static final ScanDecision.Looker IN_LAB =
+      new ScanDecision.Looker(Optional.of("lab"), "here");
 
   private static DiskSearch.Found member(String disk, UUID set, String name) {
     return member(disk, set, name, BitmapKind.INTERNAL, "");
@@ -30,27 +31,27 @@ class ArrayChoiceTest {
     return new DiskSearch.Found(disk, superblock, kind, cluster, ImmutableList.of());
   }
 
-  private static List<ArrayChoice> found(
-      ArrayChoice.Looker looker, Map<String, UUID> running, DiskSearch.Found... members) {
-    return ArrayChoice.found(
-        new DiskSearch.Look(members.length, ImmutableList.copyOf(members), ImmutableList.of()),
+  private static List<ScanDecision> found(
+      ScanDecision.Looker looker, Map<String, UUID> running, DiskSearch.Found... members) {
+    return ScanDecision.found(
+        new DiskSearch.Result(members.length, ImmutableList.copyOf(members), ImmutableList.of()),
         running,
         looker);
   }
 
-  private static NodeRequest.Assemble request(ArrayChoice choice) {
-    assertThat(choice.verdict()).isInstanceOf(ArrayChoice.Verdict.Start.class);
-    return ((ArrayChoice.Verdict.Start) choice.verdict()).request();
+  private static NodeRequest.Assemble request(ScanDecision choice) {
+    assertThat(choice.verdict()).isInstanceOf(ScanDecision.Verdict.Start.class);
+    return ((ScanDecision.Verdict.Start) choice.verdict()).request();
   }
 
-  private static String foreign(ArrayChoice choice) {
-    assertThat(choice.verdict()).isInstanceOf(ArrayChoice.Verdict.Foreign.class);
-    return ((ArrayChoice.Verdict.Foreign) choice.verdict()).reason();
+  private static String foreign(ScanDecision choice) {
+    assertThat(choice.verdict()).isInstanceOf(ScanDecision.Verdict.Foreign.class);
+    return ((ScanDecision.Verdict.Foreign) choice.verdict()).reason();
   }
 
   @Test
   void disksOfOneUuidAreOneArrayUnderTheNameInTheirSuperblocks() {
-    List<ArrayChoice> choices =
+    List<ScanDecision> choices =
         found(
             ALONE,
             Map.of(),
@@ -67,21 +68,21 @@ class ArrayChoiceTest {
 
   @Test
   void anArrayInUseIsKnownByItsUuidUnderWhateverName() {
-    List<ArrayChoice> choices = found(ALONE, Map.of("mine", ONE), member("/a", ONE, "here:vol"));
+    List<ScanDecision> choices = found(ALONE, Map.of("mine", ONE), member("/a", ONE, "here:vol"));
 
     assertThat(choices)
         .containsExactly(
-            new ArrayChoice("mine", Optional.of(ONE), new ArrayChoice.Verdict.Running()));
+            new ScanDecision("mine", Optional.of(ONE), new ScanDecision.Verdict.Running()));
   }
 
-  private static String missing(ArrayChoice choice) {
-    assertThat(choice.verdict()).isInstanceOf(ArrayChoice.Verdict.Missing.class);
-    return ((ArrayChoice.Verdict.Missing) choice.verdict()).reason();
+  private static String missing(ScanDecision choice) {
+    assertThat(choice.verdict()).isInstanceOf(ScanDecision.Verdict.Missing.class);
+    return ((ScanDecision.Verdict.Missing) choice.verdict()).reason();
   }
 
   @Test
   void ofTwoArraysOfOneNameNoneIsTakenForItsPlace() {
-    List<ArrayChoice> choices =
+    List<ScanDecision> choices =
         found(ALONE, Map.of(), member("/a", ONE, "here:vol"), member("/my b", TWO, "here:vol"));
 
     assertThat(missing(choices.get(0)))
@@ -92,14 +93,15 @@ class ArrayChoiceTest {
 
   @Test
   void aNameThatIsInUseNeedsAnother() {
-    ArrayChoice choice = found(ALONE, Map.of("vol", TWO), member("/a", ONE, "here:vol")).getFirst();
+    ScanDecision choice =
+        found(ALONE, Map.of("vol", TWO), member("/a", ONE, "here:vol")).getFirst();
 
     assertThat(missing(choice)).contains(MdUuid.format(TWO), "mirrorctl assemble OTHER-NAME /a");
   }
 
   @Test
   void anotherHostsArrayIsInNobodysWay() {
-    List<ArrayChoice> choices =
+    List<ScanDecision> choices =
         found(ALONE, Map.of(), member("/a", ONE, "there:vol"), member("/b", TWO, "here:vol"));
 
     assertThat(foreign(choices.get(0))).contains("made on host there");
@@ -115,7 +117,7 @@ class ArrayChoiceTest {
   @Test
   void aHostIsKnownByItsNameHoweverLongThatIs() {
     String host = "ip-10-0-12-217.eu-central-1.compute.internal";
-    var there = new ArrayChoice.Looker(Optional.empty(), host);
+    var there = new ScanDecision.Looker(Optional.empty(), host);
     for (String array : List.of("v", "data", "twenty-three-characters")) {
       String told = HostName.within(30 - array.length(), host) + ":" + array;
       assertThat(told).hasSizeLessThanOrEqualTo(31);
@@ -123,7 +125,7 @@ class ArrayChoiceTest {
       assertThat(request(found(there, Map.of(), member("/a", ONE, told)).getFirst()).array())
           .isEqualTo(array);
       for (String other : List.of("here", "ip-10-0-12-218.eu-central-1.compute.internal")) {
-        var elsewhere = new ArrayChoice.Looker(Optional.empty(), other);
+        var elsewhere = new ScanDecision.Looker(Optional.empty(), other);
         assertThat(foreign(found(elsewhere, Map.of(), member("/a", ONE, told)).getFirst()))
             .contains("made on host");
       }
@@ -150,21 +152,21 @@ class ArrayChoiceTest {
   @Test
   void aNameThatCannotBeOneHereIsSaidToNeedAnother() {
     assertThat(found(ALONE, Map.of(), member("/a", ONE, "here:my disk")).getFirst().verdict())
-        .isInstanceOf(ArrayChoice.Verdict.Missing.class);
+        .isInstanceOf(ScanDecision.Verdict.Missing.class);
   }
 
   @Test
   void aConfiguredArrayWithoutDisksSaysWhatWasNotRead() {
     var wanted = new WantedArray("vol", List.of(), Optional.of(ONE), true, false, false);
     var look =
-        new DiskSearch.Look(
+        new DiskSearch.Result(
             3, ImmutableList.of(member("/b", TWO, "vol")), ImmutableList.of("nbd://h/x: away"));
 
-    ArrayChoice choice = ArrayChoice.configured(List.of(wanted), look, Map.of()).getFirst();
+    ScanDecision choice = ScanDecision.configured(List.of(wanted), look, Map.of()).getFirst();
 
     assertThat(choice.verdict())
         .isEqualTo(
-            new ArrayChoice.Verdict.Missing(
+            new ScanDecision.Verdict.Missing(
                 "none of the 3 disks that were looked at, and no block device of this host, is a member of"
                     + " 00000000:00000001:00000000:00000001; left out: nbd://h/x:"
                     + " away"));
