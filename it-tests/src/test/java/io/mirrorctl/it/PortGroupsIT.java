@@ -11,11 +11,10 @@ import io.mirrorctl.iscsi.IscsiServer;
 import io.mirrorctl.iscsi.Targets;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
@@ -57,22 +56,12 @@ class PortGroupsIT {
     }
   }
 
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
-  }
-
   @BeforeEach
   void serve() throws IOException {
     Env env = Env.system();
     var target = new ScsiTarget(TARGET);
     var shape = new UnitShape(new UUID(1, 2), "lun", 512, 4096, false, false, false);
-    var state = LocalLunState.open(new Forgetful(), 1, env);
+    var state = LunState.open(new ForgetfulStore(), 1, env);
     target.map(0, new LogicalUnit(disk, shape, state, heads, env));
     first = serve(target, 1, env);
     second = serve(target, 2, env);

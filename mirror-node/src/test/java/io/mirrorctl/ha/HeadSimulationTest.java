@@ -8,8 +8,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Lives of {@link HeadWorld}. {@code -Dheads.seed=NUMBER} runs one alone, {@code -Dheads.lives}
- * says how many each build runs.
+ * Lives of {@link HeadWorld} and {@link LoneHeadWorld}. {@code -Dheads.seed=NUMBER} runs one alone,
+ * {@code -Dheads.lives} says how many each build runs.
  */
 @ExtendWith(Silent.class)
 @Tag("safety")
@@ -17,10 +17,25 @@ class HeadSimulationTest {
   /** With {@code -Pproof}, two in each mode. */
   private static final int LIVES = Integer.getInteger("heads.lives", Seeds.count(10));
 
-  private static void run(boolean calm, long first, long end) {
+  private static LongStream seeds(long first, long end) {
     Long one = Long.getLong("heads.seed");
-    LongStream seeds = one == null ? LongStream.range(first, end) : LongStream.of(one);
-    seeds.forEach(seed -> new HeadWorld(seed, calm).run());
+    return one == null ? LongStream.range(first, end) : LongStream.of(one);
+  }
+
+  private static void run(boolean calm, long first, long end) {
+    seeds(first, end).forEach(seed -> new HeadWorld(seed, calm).run());
+  }
+
+  @Tag("seeds")
+  @Test
+  void aNodeAloneRefusesNobodyWhileNothingGoesWrong() {
+    seeds(0, Math.ceilDiv(LIVES, 10)).forEach(seed -> new LoneHeadWorld(seed, true).run());
+  }
+
+  @Tag("seeds")
+  @Test
+  void aNodeAloneKeepsItsPromisesWhateverHappensToIt() {
+    seeds(0, LIVES).forEach(seed -> new LoneHeadWorld(seed, false).run());
   }
 
   @Tag("seeds")

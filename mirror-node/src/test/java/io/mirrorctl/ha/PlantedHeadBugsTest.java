@@ -23,7 +23,8 @@ class PlantedHeadBugsTest {
   /** In so many lives each bug shows; the rarest does in one of twenty. */
   private static final int MOST_LIVES = 100;
 
-  private static final String STATE = "ha/SharedLunState";
+  private static final String STATE = "scsi/LunState";
+  private static final String GATE = "ha/SharedGate";
   private static final String LOCK = "ha/GateLock";
   private static final String GROUPS = "node/targets/HeadGroups";
 
@@ -70,9 +71,9 @@ class PlantedHeadBugsTest {
       List.of(
           bug(
               "a head gives way without waiting for its commands",
-              STATE,
-              "empty(); restore();",
-              "restore();",
+              GATE,
+              "copy.drain(); gates.restore(",
+              "gates.restore(",
               HeadLife.CALM,
               " answers "),
           bug(
@@ -85,15 +86,15 @@ class PlantedHeadBugsTest {
           bug(
               "a head answers before what a dead one had begun is taken over",
               STATE,
-              "boolean settled = gates.isSettled(array);",
+              "boolean settled = gate.isSettled();",
               "boolean settled = true;",
               HeadLife.TROUBLED,
               "is under way"),
           bug(
               "a head goes by the record that it knew when a newer one is lost",
-              STATE,
+              GATE,
               "LunRecord now = kept.known();",
-              "LunRecord now = kept.read().orElse(record);",
+              "LunRecord now = kept.load().orElse(copy.record());",
               HeadLife.TROUBLED,
               " as LunRecord"),
           bug(
@@ -117,6 +118,34 @@ class PlantedHeadBugsTest {
               "return true;",
               HeadLife.CALM,
               "Deadlock"),
+          bug(
+              "a node alone does not wait for its commands",
+              STATE,
+              "if (settled && commands.close()) {",
+              "if (settled && (commands.close() || true)) {",
+              HeadLife.ALONE,
+              "is under way"),
+          bug(
+              "a node alone does not save registrations",
+              "scsi/LunRecord",
+              "sanitizing, reservations, SessionHolds.NONE,",
+              "sanitizing, Reservations.NONE, SessionHolds.NONE,",
+              HeadLife.ALONE,
+              "the node starts with"),
+          bug(
+              "a node alone leaves a refused change in its store",
+              "scsi/LunStore",
+              "save(old);",
+              "load();",
+              HeadLife.ALONE,
+              "the node starts with"),
+          bug(
+              "a node alone starts with the holds of its last process",
+              "scsi/OpenGate",
+              "found.map(LunRecord::started)",
+              "found",
+              HeadLife.ALONE,
+              "outlasts its process"),
           new Sought(OWN_MASTER, HeadLife.TROUBLED, "and the master is"),
           bug(
               "a head that hears nothing by the link makes itself the master",

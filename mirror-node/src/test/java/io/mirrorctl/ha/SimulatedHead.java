@@ -25,6 +25,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.LunState;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -53,7 +54,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   private boolean open;
   private boolean halted;
   HeadGates gates;
-  SharedLunState state;
+  LunState state;
 
   /** So long it takes at most until the array has fenced a dead node. */
   int fencingMillis = 4000;
@@ -116,7 +117,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Serves the LUN if it has a record. */
   void goOn() throws IOException {
-    state = SharedLunState.open(gates, ARRAY, IDENTITY);
+    state = SharedGate.open(gates, ARRAY, IDENTITY);
     open = true;
   }
 

@@ -14,6 +14,7 @@ import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.record.SharedRecords;
 import java.io.Closeable;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
@@ -23,11 +24,13 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * The part that one incarnation of a node has among the heads of its cluster: what the {@linkplain
- * SharedLunState states} of all its LUNs need.
+ * SharedGate gates} of all its LUNs need.
  *
  * <p>Threading: any thread but the node's loop, as methods wait for it.
  */
 public final class HeadGates implements Closeable {
+  private static final System.Logger LOG = System.getLogger(HeadGates.class.getName());
+
   private static final String LOCKSPACE = "heads";
   private static final int MOST_HEADS = 64;
 
@@ -41,7 +44,7 @@ public final class HeadGates implements Closeable {
   private final Set<Runnable> onViewChange = new CopyOnWriteArraySet<>();
 
   /** By array: what to do if its record is not there. */
-  private final Map<UUID, Runnable> onLoss = new ConcurrentHashMap<>();
+  private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
   /** By the ticker; 0 for never. */
   private volatile long lastInVain;
@@ -101,9 +104,9 @@ public final class HeadGates implements Closeable {
     var _ =
         luns.names()
             .thenAccept(names ->
-                onLoss.forEach((array, task) -> {
+                onLoss.forEach((array, restorer) -> {
                   if (!names.contains(array.toString())) {
-                    task.run();
+                    env().ioWhenPossible(() -> restore(array, restorer));
                   }
                 }));
   }
@@ -137,7 +140,7 @@ public final class HeadGates implements Closeable {
                 && !node.standing().isGone(incarnation));
   }
 
-  /** Leaves the heads. All states are closed before. */
+  /** Leaves the heads. All gates are closed before. */
   @Override
   public void close() throws IOException {
     if (node.standing().end().isEmpty()) {
@@ -147,7 +150,7 @@ public final class HeadGates implements Closeable {
     }
   }
 
-  // for the states
+  // for the gates
 
   Env env() {
     return node.env();
@@ -189,14 +192,31 @@ public final class HeadGates implements Closeable {
     onViewChange.remove(task);
   }
 
-  /** Runs a task on the loop when the record of a LUN may be lost, until it is forgotten. */
-  public void onLoss(UUID array, Runnable task) {
-    onLoss.put(array, task);
+  /** Writes the record of a LUN again if the cluster has lost it. */
+  @FunctionalInterface
+  public interface Restorer {
+    /** Returns whether it did. */
+    boolean restore() throws IOException;
   }
 
-  /** Forgets only this task: one that serves the LUN anew by now is still notified of a loss. */
-  public void forget(UUID array, Runnable task) {
-    boolean _ = onLoss.remove(array, task);
+  /** Calls a restorer whenever the record of a LUN may be lost, until it is forgotten. */
+  public void onLoss(UUID array, Restorer restorer) {
+    onLoss.put(array, restorer);
+  }
+
+  /** Forgets only this restorer: one that serves the LUN anew by now is still called. */
+  public void forget(UUID array, Restorer restorer) {
+    boolean _ = onLoss.remove(array, restorer);
+  }
+
+  void restore(UUID array, Restorer restorer) {
+    try {
+      if (restorer.restore()) {
+        LOG.log(Level.WARNING, "the record of array {0} was removed, and is written again", array);
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // this node is out
+    }
   }
 
   /**

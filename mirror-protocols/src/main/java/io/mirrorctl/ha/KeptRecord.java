@@ -3,8 +3,10 @@ package io.mirrorctl.ha;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunRecordCodec;
+import io.mirrorctl.scsi.LunStore;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;
@@ -12,7 +14,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /** The record of a LUN as the cluster keeps it. Threading: one thread at a time. */
-final class KeptRecord {
+final class KeptRecord implements LunStore {
   private static final Duration LOOK = Duration.ofMillis(100);
   private static final int MOST_LOOKS = 50;
 
@@ -36,8 +38,18 @@ final class KeptRecord {
     this.array = array;
   }
 
-  /** What is there; empty if it is lost. */
-  Optional<LunRecord> read() throws IOException {
+  @Override
+  public boolean canLose() {
+    return true;
+  }
+
+  @Override
+  public int mostBytes() {
+    return SharedRecords.MOST_BYTES;
+  }
+
+  @Override
+  public Optional<LunRecord> load() throws IOException {
     Optional<SharedRecord> found =
         Await.done(gates.luns().read(array.toString()), "reading " + this);
     stored = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
@@ -52,15 +64,15 @@ final class KeptRecord {
   }
 
   /**
-   * The same where one has to be; a head that knows it may be about to write it again.
+   * The record where one has to be; a head that knows it may be about to write it again.
    *
    * @throws LostException if none does
    */
   LunRecord known() throws IOException {
-    Optional<LunRecord> found = read();
+    Optional<LunRecord> found = load();
     for (int i = 0; i < MOST_LOOKS && found.isEmpty(); i++) {
       pause();
-      found = read();
+      found = load();
     }
     return found.orElseThrow(() -> new LostException(this));
   }
@@ -79,32 +91,45 @@ final class KeptRecord {
    *
    * @param old stays with them when the cluster has lost it
    */
-  void replace(LunRecord old, LunRecord next) throws IOException {
-    PutOutcome outcome = put(next);
-    if (outcome instanceof PutOutcome.Outdated && read().orElse(old).equals(old)) {
-      outcome = put(next); // a head may have written it again
+  @Override
+  public void replace(LunRecord old, LunRecord next) throws IOException {
+    if (!isPut(next)) {
+      if (!load().orElse(old).equals(old)) {
+        throw changedByStranger();
+      }
+      save(next); // a head may have written it again
     }
-    stored =
-        switch (outcome) {
-          case PutOutcome.Done(int version) -> OptionalInt.of(version);
-          case PutOutcome.Outdated _ ->
-              throw new IOException("%s was changed by a node that is no head".formatted(this));
-          case PutOutcome.Over _ -> throw new IOException("this node is out of its cluster");
-        };
   }
 
-  /** Writes the record that all heads go by if the cluster has lost it; false if it has one. */
-  boolean restore(LunRecord record) throws IOException {
-    if (read().isPresent() || !(put(record) instanceof PutOutcome.Done(int version))) {
-      return false;
+  @Override
+  public void save(LunRecord record) throws IOException {
+    if (!isPut(record)) {
+      throw changedByStranger();
     }
-    stored = OptionalInt.of(version);
-    return true;
   }
 
-  private PutOutcome put(LunRecord next) throws IOException {
-    return Await.done(
-        gates.luns().put(array.toString(), LunRecordCodec.encode(next), stored), "writing " + this);
+  /** Another head may write it at the same time. */
+  @Override
+  public boolean restore(LunRecord record) throws IOException {
+    return load().isEmpty() && isPut(record);
+  }
+
+  /** False if the cluster has another version than the one that was read or written last. */
+  private boolean isPut(LunRecord next) throws IOException {
+    String text = LunRecordCodec.encode(next);
+    return switch (Await.done(
+        gates.luns().put(array.toString(), text, stored), "writing " + this)) {
+      case PutOutcome.Done(int version) -> {
+        stored = OptionalInt.of(version);
+        yield true;
+      }
+      case PutOutcome.Outdated _ -> false;
+      case PutOutcome.Over _ -> throw new IOException("this node is out of its cluster");
+    };
+  }
+
+  private IOException changedByStranger() {
+    return new IOException("%s was changed by a node that is no head".formatted(this));
   }
 
   @Override

@@ -12,7 +12,7 @@ import java.util.function.BooleanSupplier;
  *
  * <p>Threading: safe from any thread; one at a time closes it.
  */
-public final class CommandGate {
+final class CommandGate {
   /** A disk that keeps commands must not stop the unit for longer. */
   private static final long DRAIN = TimeUnit.SECONDS.toNanos(5);
 
@@ -29,12 +29,12 @@ public final class CommandGate {
 
   private volatile boolean closed;
 
-  public CommandGate(Env env) {
+  CommandGate(Env env) {
     this.env = env;
   }
 
   /** Lets a command in if it is open. */
-  public boolean tryEnter() {
+  boolean tryEnter() {
     inside.incrementAndGet();
     if (closed) { // checked after counting, as the closing thread reads the count after closing
       leave();
@@ -44,7 +44,7 @@ public final class CommandGate {
   }
 
   /** The end of a command that was let in. */
-  public void leave() {
+  void leave() {
     if (inside.decrementAndGet() == 0 && closed) {
       lock.lock();
       try {
@@ -61,7 +61,7 @@ public final class CommandGate {
    * @param deadline by the ticker of the environment
    * @return false if it is still closed then
    */
-  public boolean enter(long deadline) throws InterruptedException {
+  boolean enter(long deadline) throws InterruptedException {
     while (!tryEnter()) {
       if (!await(opened, () -> !closed, deadline)) {
         return false;
@@ -75,7 +75,7 @@ public final class CommandGate {
    *
    * @return false if they do not come back from the device in time: it is open again then
    */
-  public boolean close() throws InterruptedException {
+  boolean close() throws InterruptedException {
     closed = true;
     boolean empty = false;
     try {
@@ -89,7 +89,7 @@ public final class CommandGate {
   }
 
   /** Others get as long a time before it is closed anew. */
-  public void rest() throws InterruptedException {
+  void rest() throws InterruptedException {
     boolean _ = awaitEmpty();
   }
 
@@ -97,7 +97,7 @@ public final class CommandGate {
     return await(drained, () -> inside.get() == 0, env.ticker().read() + DRAIN);
   }
 
-  public void open() {
+  void open() {
     lock.lock();
     try {
       closed = false;

@@ -83,6 +83,21 @@ public record LunRecord(
         .next(START);
   }
 
+  /** What a restart must not lose: equal for all versions that differ in nothing else. */
+  LunRecord lasting() {
+    HeadRoles unled = roles.ledBy(Optional.empty());
+    return new LunRecord(
+        0,
+        identity,
+        savedModes,
+        savedModes,
+        sanitizing,
+        reservations,
+        SessionHolds.NONE,
+        unled,
+        START);
+  }
+
   /** Without what ends with a session. */
   public LunRecord without(NexusSession session) {
     return with(holds.without(session));
@@ -123,7 +138,7 @@ public record LunRecord(
    * What follows by a change: the next version, or this one if nothing is changed, which a reset
    * always does.
    */
-  public LunRecord changed(Change why, LunState.Transition to) throws Refusal {
+  LunRecord changed(Change why, LunState.Transition to) throws Refusal {
     LunRecord now = to.of(this);
     return why.cause() != Cause.RESET && now.equals(this) ? this : now.next(why);
   }

@@ -28,4 +28,38 @@ public interface LunStore {
 
   /** Keeps a record instead of the one before; durable when it returns. */
   void save(LunRecord record) throws IOException;
+
+  /**
+   * Keeps the next version, if a restart would lose something without it. If that fails, the old
+   * one is kept. A store that other heads read keeps each version instead.
+   */
+  default void replace(LunRecord old, LunRecord next) throws IOException {
+    if (next.lasting().equals(old.lasting())) {
+      return;
+    }
+    try {
+      save(next);
+    } catch (IOException e) { // the new one may be kept all the same
+      boolean interrupted = Thread.interrupted(); // else nothing can be saved
+      try {
+        save(old);
+      } catch (IOException again) {
+        e.addSuppressed(again);
+      } finally {
+        if (interrupted) {
+          Thread.currentThread().interrupt();
+        }
+      }
+      throw e;
+    }
+  }
+
+  /** Keeps a record unless there is one; returns whether it did. */
+  default boolean restore(LunRecord record) throws IOException {
+    if (load().isPresent()) {
+      return false;
+    }
+    save(record);
+    return true;
+  }
 }

@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunRecord.Cause;
 import io.mirrorctl.scsi.LunRecord.Change;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.ModeSettings;
 import io.mirrorctl.scsi.Refusal;
 import java.nio.file.Path;
@@ -28,8 +29,8 @@ class HeadsOverZooKeeperTest {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var a = new RealHead(server, 1);
         var b = new RealHead(server, 2)) {
-      SharedLunState atA = a.open(ARRAY);
-      SharedLunState atB = b.open(ARRAY);
+      LunState atA = a.open(ARRAY);
+      LunState atB = b.open(ARRAY);
       LunRecord old = atB.record();
       var inExclusive = new CountDownLatch(2); // the first look is by the way
       var over = new CountDownLatch(1);

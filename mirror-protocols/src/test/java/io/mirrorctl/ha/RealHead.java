@@ -2,6 +2,7 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.LunState;
 import java.io.IOException;
 import java.util.Map;
 import java.util.UUID;
@@ -17,9 +18,9 @@ public final class RealHead implements AutoCloseable {
   }
 
   /** Takes part in serving an array as a LUN, which is new if there is none. */
-  public SharedLunState open(UUID array) throws IOException {
+  public LunState open(UUID array) throws IOException {
     var _ = new KeptRecord(gates, array).restore(LunRecord.first(1));
-    return SharedLunState.open(gates, array, 1);
+    return SharedGate.open(gates, array, 1);
   }
 
   /** See {@link io.mirrorctl.scsi.NexusSession#head}. */

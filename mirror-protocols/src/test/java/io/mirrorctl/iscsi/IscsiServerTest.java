@@ -14,12 +14,14 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.Received;
 import io.mirrorctl.iscsi.RawInitiator.Sent;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.NexusSession;
-import io.mirrorctl.scsi.Refusal;
+import io.mirrorctl.scsi.OpenGate;
+import io.mirrorctl.scsi.RecordCopy;
 import io.mirrorctl.scsi.ScsiTarget;
+import java.io.IOException;
 import java.net.NetworkInterface;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -29,9 +31,7 @@ import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import java.util.function.BiConsumer;
 import java.util.function.Function;
-import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -343,9 +343,8 @@ class IscsiServerTest {
   }
 
   /** As it is with two heads: a change takes time, and the end of a session waits for none. */
-  private static LunState slowToEnd(Env env) {
-    LunState state = TestPortal.newState(env);
-    return new EndsAs(state, session -> later(() -> state.ended(session).join()));
+  private static LunState slowToEnd(Env env) throws IOException {
+    return endingAs(env, free -> later(free));
   }
 
   private static CompletableFuture<Void> later(Runnable task) {
@@ -353,44 +352,18 @@ class IscsiServerTest {
         task, CompletableFuture.delayedExecutor(20, TimeUnit.MILLISECONDS));
   }
 
-  /** Ends sessions in a way of the test. */
-  private record EndsAs(LunState state, Function<NexusSession, CompletableFuture<Void>> end)
-      implements LunState {
-    @Override
-    public LunRecord record() {
-      return state.record();
-    }
-
-    @Override
-    public @Nullable LunRecord tryEnter() {
-      return state.tryEnter();
-    }
-
-    @Override
-    public LunRecord enter() throws Refusal, InterruptedException {
-      return state.enter();
-    }
-
-    @Override
-    public void leave() {
-      state.leave();
-    }
-
-    @Override
-    public LunRecord change(LunRecord.Change why, Transition to)
-        throws Refusal, InterruptedException {
-      return state.change(why, to);
-    }
-
-    @Override
-    public CompletableFuture<Void> ended(NexusSession session) {
-      return end.apply(session);
-    }
-
-    @Override
-    public void listen(BiConsumer<LunRecord, LunRecord> listener) {
-      state.listen(listener);
-    }
+  /** Ends sessions in a way of the test, which is given what really frees their holds. */
+  private static LunState endingAs(Env env, Function<Runnable, CompletableFuture<Void>> end)
+      throws IOException {
+    var copy = new RecordCopy(new ForgetfulStore(), 1, env);
+    var gate = new OpenGate(copy);
+    gate.begin(_ -> {});
+    return new LunState(copy, gate) {
+      @Override
+      public CompletableFuture<Void> ended(NexusSession session) {
+        return end.apply(() -> super.ended(session).join());
+      }
+    };
   }
 
   @Test
@@ -433,7 +406,7 @@ class IscsiServerTest {
         () -> {
           throw new OutOfMemoryError("planted");
         };
-    List<Function<NexusSession, CompletableFuture<Void>>> ends =
+    List<Function<Runnable, CompletableFuture<Void>>> ends =
         List.of(
             _ -> later(failure),
             _ -> {
@@ -442,7 +415,7 @@ class IscsiServerTest {
             });
     for (var end : ends) {
       var target = new ScsiTarget(TestPortal.TARGET);
-      var state = new EndsAs(TestPortal.newState(env), end);
+      var state = endingAs(env, end);
       target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
       try (TestPortal shared = TestPortal.of(target, env)) {
         for (int i = 0; i < 3; i++) {

@@ -4,12 +4,10 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.LunStore;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.UnitShape;
@@ -70,21 +68,10 @@ final class TestPortal implements Closeable {
   /** The state of a unit that is new, and kept nowhere. */
   static LunState newState(Env env) {
     try {
-      return LocalLunState.open(new Forgetful(), 1, env);
+      return LunState.open(new ForgetfulStore(), 1, env);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-  }
-
-  /** Keeps nothing. */
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
   }
 
   private final class OneTarget implements Targets {

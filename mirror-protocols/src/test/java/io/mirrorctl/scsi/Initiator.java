@@ -10,7 +10,6 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
-import java.util.Optional;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
@@ -89,18 +88,7 @@ final class Initiator {
 
   static LunState newState(long identity, Env env) {
     try {
-      return LocalLunState.open(
-          new LunStore() {
-            @Override
-            public Optional<LunRecord> load() {
-              return Optional.empty();
-            }
-
-            @Override
-            public void save(LunRecord record) {}
-          },
-          identity,
-          env);
+      return LunState.open(new ForgetfulStore(), identity, env);
     } catch (IOException e) {
       throw new AssertionError(e);
     }

@@ -7,7 +7,6 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.RealHead;
-import io.mirrorctl.ha.SharedLunState;
 import io.mirrorctl.scsi.LunRecord.Cause;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -74,7 +73,7 @@ class LastChangesTest {
   private void serve(RealHead head, int number) throws IOException {
     var target = new ScsiTarget("iqn.2026-01.test:disks", head.incarnation());
     for (int lun = 0; lun < 2 * LAST.size(); lun++) {
-      SharedLunState state = head.open(new UUID(3, lun));
+      LunState state = head.open(new UUID(3, lun));
       var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number + 1);
       var disk = new MemoryDisk(1 << 20);
       target.map(lun, new LogicalUnit(disk, Initiator.shape(512), state, heads, Env.system()));

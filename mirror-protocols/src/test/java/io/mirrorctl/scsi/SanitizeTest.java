@@ -14,7 +14,6 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.ha.RealHead;
-import io.mirrorctl.ha.SharedLunState;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -76,7 +75,7 @@ class SanitizeTest {
 
   @Test
   void everyBlockIsOverwrittenWithThePattern() {
-    Initiator initiator = initiator(LocalLunStateTest.withoutWaiting());
+    Initiator initiator = initiator(LunStateTest.withoutWaiting());
     assertThat(overwrite(initiator, 1, 1, 2, 3)).isEqualTo("GOOD");
     assertEachBlockIs(1, 2, 3);
     assertThat(disk.takeCalls()).last().isEqualTo("flush");
@@ -339,7 +338,7 @@ class SanitizeTest {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var master = new RealHead(server, 1);
         var other = new RealHead(server, 2)) {
-      SharedLunState atMaster = master.open(new UUID(3, 0));
+      LunState atMaster = master.open(new UUID(3, 0));
       Initiator byMaster = head(1, disk, atMaster);
       Initiator byOther = head(2, disk, other.open(new UUID(3, 0)));
       atMaster.listen((before, now) -> {

@@ -6,8 +6,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.HeadGates;
-import io.mirrorctl.ha.SharedLunState;
+import io.mirrorctl.ha.SharedGate;
 import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.ScsiTarget;
 import java.io.Closeable;
 import java.io.IOException;
@@ -40,7 +41,7 @@ record UnitsOfHeads(
   public Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = MdUuid.parse(lun.uuid());
     TargetMode mode = target.mode().orElseThrow();
-    SharedLunState state = SharedLunState.open(gates, array, Naa.of(array));
+    LunState state = SharedGate.open(gates, array, Naa.of(array));
     var card = new CardKeeper(arrays.cards(), store, target, lun);
     BlockDevice medium =
         arrays.medium(
@@ -64,7 +65,7 @@ record UnitsOfHeads(
         rest);
   }
 
-  private void leave(SharedLunState state) {
+  private void leave(LunState state) {
     if (gates.hasLease()) {
       state.close();
     } else {

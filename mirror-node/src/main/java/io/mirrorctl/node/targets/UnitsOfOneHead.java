@@ -4,7 +4,6 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.HeadGates;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.LunStore;
@@ -37,8 +36,8 @@ record UnitsOfOneHead(LunArrays arrays, TargetStore store, Optional<HeadGates> g
     }
     var card = new CardKeeper(arrays.cards(), store, target, lun);
     LunStore kept = store.lun(array);
-    LocalLunState state =
-        LocalLunState.open(gates.isPresent() ? kept : card.onDisks(kept), Naa.of(array), env);
+    LunState state =
+        LunState.open(gates.isPresent() ? kept : card.onDisks(kept), Naa.of(array), env);
     BlockDevice medium =
         arrays.medium(
             lun,
@@ -51,7 +50,7 @@ record UnitsOfOneHead(LunArrays arrays, TargetStore store, Optional<HeadGates> g
           array,
           LunState.LOST);
     }
-    Runnable missing = () -> env.ioWhenPossible(() -> restore(array, state));
+    HeadGates.Restorer missing = state::restore;
     gates.ifPresent(now -> now.onLoss(array, missing));
     return new Unit(
         new LogicalUnit(medium, lun.shape(), state, env),
@@ -64,16 +63,6 @@ record UnitsOfOneHead(LunArrays arrays, TargetStore store, Optional<HeadGates> g
           state.close();
           medium.close();
         });
-  }
-
-  private static void restore(UUID array, LocalLunState state) {
-    try {
-      if (state.restore()) {
-        LOG.log(Level.WARNING, "the record of array {0} was removed, and is written again", array);
-      }
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // this node is out
-    }
   }
 
   @Override

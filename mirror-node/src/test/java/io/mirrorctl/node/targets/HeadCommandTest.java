@@ -6,11 +6,10 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.MasterPath;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.NexusSession;
@@ -24,7 +23,6 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
-import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
@@ -86,16 +84,6 @@ class HeadCommandTest {
     }
   }
 
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
-  }
-
   private static Nexus connectBehind(Master master) throws IOException {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED, 2) {
@@ -105,7 +93,7 @@ class HeadCommandTest {
           }
         };
     var shape = new UnitShape(new UUID(1, 2), "data", 512, 4096, false, false, false);
-    LocalLunState state = LocalLunState.open(new Forgetful(), 1, Env.system());
+    LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
     var target = new ScsiTarget("iqn.2026-01.test:disks", 2);
     var disk = new SimDisk("data", 1 << 20);
     target.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));

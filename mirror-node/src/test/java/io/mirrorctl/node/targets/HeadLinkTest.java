@@ -8,11 +8,9 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.ha.link.LinkPeer;
 import io.mirrorctl.ha.link.LinkTerms;
-import io.mirrorctl.scsi.LocalLunState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.LunStore;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.ScsiTarget;
 import java.io.IOException;
@@ -43,23 +41,13 @@ class HeadLinkTest {
               return size;
             }
           };
-      LunState state = LocalLunState.open(new Forgetful(), 1, Env.system());
+      LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
       var logical = new LogicalUnit(medium, lun.shape(), state, Env.system());
       return new Unit(logical, state, PortGroups.ONE_HEAD, medium, medium);
     }
 
     @Override
     public void release(TargetRecord.Lun lun) {}
-  }
-
-  private record Forgetful() implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
   }
 
   /** Of a head that has an array of this size in use; of 0 bytes if it does not have it. */

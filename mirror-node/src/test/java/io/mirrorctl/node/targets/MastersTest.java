@@ -6,12 +6,10 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.LunStore;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.UnitShape;
 import java.io.IOException;
@@ -65,21 +63,11 @@ class MastersTest {
     task.run();
   }
 
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
-  }
-
   @BeforeEach
   void start() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
     var shape = new UnitShape(ARRAY, "disk", 512, 4096, false, false, false, false);
-    state = LocalLunState.open(new Forgetful(), 1, env);
+    state = LunState.open(new ForgetfulStore(), 1, env);
     var logical = new LogicalUnit(disk, shape, state, env);
     units = Map.of(ARRAY, new UnitSource.Unit(logical, state, PortGroups.ONE_HEAD, disk, disk));
     look();

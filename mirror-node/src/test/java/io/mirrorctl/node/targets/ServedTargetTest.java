@@ -5,11 +5,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.MasterPath;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
@@ -25,16 +24,6 @@ import org.junit.jupiter.api.Test;
 class ServedTargetTest {
   private static final String NAME = "iqn.2026-01.test:disks";
 
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
-  }
-
   /** Else the target can never be deleted, and its node waits for ever when it stops. */
   @Test
   void nobodyIsThereAnyMoreHoweverTheEndOfTheSessionWent() throws IOException {
@@ -46,7 +35,7 @@ class ServedTargetTest {
           }
         };
     var shape = new UnitShape(new UUID(1, 2), "data", 512, 4096, false, false, false);
-    LocalLunState state = LocalLunState.open(new Forgetful(), 1, Env.system());
+    LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
     var scsi = new ScsiTarget(NAME);
     var disk = new SimDisk("data", 1 << 20);
     scsi.map(0, new LogicalUnit(disk, shape, state, heads, Env.system()));

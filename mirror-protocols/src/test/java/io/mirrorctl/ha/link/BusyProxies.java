@@ -12,12 +12,10 @@ import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.LunStore;
 import io.mirrorctl.scsi.MasterPath;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
@@ -86,7 +84,7 @@ final class BusyProxies implements Closeable {
     var env = new Env(steady.ticker(), steady.wallClock(), steady.random(), threads, timer);
     first = new CommandProxy(_ -> Optional.of(master), env);
     second = new CommandProxy(_ -> Optional.of(slave), env);
-    LunState state = LocalLunState.open(new Forgetful(), 1, env);
+    LunState state = LunState.open(new ForgetfulStore(), 1, env);
     master.map(0, unit(array.device(), state, 1, first, env));
     slave.map(0, unit(new SimDisk("nothing", DISK_BYTES), state, 2, second, env));
   }
@@ -109,16 +107,6 @@ final class BusyProxies implements Closeable {
         };
     var shape = new UnitShape(new UUID(1, 2), "data", BLOCK, 4096, true, false, false);
     return new LogicalUnit(disk, shape, state, heads, env);
-  }
-
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
   }
 
   /** Counts on each command for a little while from whenever it is asked. */

@@ -14,11 +14,10 @@ import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LocalLunState;
 import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.MasterPath.Errand;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.NexusSession;
@@ -111,7 +110,7 @@ final class ProxyWorld {
 
   void run() throws IOException {
     var shape = new UnitShape(new UUID(1, 2), "data", BLOCK, BLOCK, false, false, false);
-    var state = LocalLunState.open(new Forgetful(), 1, atMaster);
+    var state = LunState.open(new ForgetfulStore(), 1, atMaster);
     target.map(
         0,
         new LogicalUnit(
@@ -207,16 +206,6 @@ final class ProxyWorld {
             connect();
           }
         });
-  }
-
-  private static final class Forgetful implements LunStore {
-    @Override
-    public Optional<LunRecord> load() {
-      return Optional.empty();
-    }
-
-    @Override
-    public void save(LunRecord record) {}
   }
 
   /**

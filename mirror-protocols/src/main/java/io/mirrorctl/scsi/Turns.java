@@ -1,4 +1,4 @@
-package io.mirrorctl.ha;
+package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.env.Env;
 import java.util.ArrayDeque;
@@ -10,7 +10,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * Lets one thread at a time go on, first come, first served. Unlike a lock of the JDK it waits by
  * the node's own clock.
  */
-final class Turns {
+public final class Turns {
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
@@ -18,12 +18,12 @@ final class Turns {
   /** The first thread has the turn. */
   private final Queue<Thread> queue = new ArrayDeque<>();
 
-  Turns(Env env) {
+  public Turns(Env env) {
     this.env = env;
   }
 
   /** Returns with the turn. */
-  void take() {
+  public void take() {
     lock.lock();
     try {
       Thread self = Thread.currentThread();
@@ -41,7 +41,7 @@ final class Turns {
    *
    * @return false if others have it until then
    */
-  boolean take(long deadline) throws InterruptedException {
+  public boolean take(long deadline) throws InterruptedException {
     lock.lock();
     boolean taken = false;
     Thread self = Thread.currentThread();
@@ -65,7 +65,7 @@ final class Turns {
   }
 
   /** The turn of the calling thread is over. */
-  void end() {
+  public void end() {
     lock.lock();
     try {
       leave(Thread.currentThread());

@@ -11,12 +11,12 @@ import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.io.TempDir;
 
-class LocalLunStateContractTest extends LunStateContract {
+class OpenGateTest extends LunStateContract {
   private LunState state;
 
   @BeforeEach
   void open(@TempDir Path directory) throws IOException {
-    state = LocalLunState.open(new LunFile(directory.resolve("lun")), 1, Env.system());
+    state = LunState.open(new LunFile(directory.resolve("lun")), 1, Env.system());
   }
 
   @Override

@@ -36,7 +36,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 @Tag("safety")
-class SharedLunStateTest {
+class SharedGateTest {
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
   private static final ModeSettings SAVED = new ModeSettings(false, true);
   private static final Duration LONG = Duration.ofMinutes(5);
@@ -300,7 +300,7 @@ class SharedLunStateTest {
     SimulatedHead b = joined(2);
     dieInChange(a);
 
-    b.call(() -> b.state = SharedLunState.open(b.gates, SimulatedHead.ARRAY, 1));
+    b.call(() -> b.state = SharedGate.open(b.gates, SimulatedHead.ARRAY, 1));
     assertThat(isGone(a, b)).as("it is not sure yet").isFalse();
     assertThat(b.state.isServed()).isFalse();
     assertThat(b.state.tryEnter()).isNull();
@@ -318,7 +318,7 @@ class SharedLunStateTest {
     SimulatedHead b = head(2);
     SimulatedHead c = joined(3);
     dieInChange(a);
-    c.call(() -> c.state = SharedLunState.open(c.gates, SimulatedHead.ARRAY, 1));
+    c.call(() -> c.state = SharedGate.open(c.gates, SimulatedHead.ARRAY, 1));
 
     for (SimulatedHead head : List.of(b, c)) { // one has served it, the other has not yet
       head.call(() -> {
@@ -329,18 +329,18 @@ class SharedLunStateTest {
     assertThat(isGone(a, b)).as("it is not sure yet").isFalse();
 
     assertThat(simulation.runUntil(() -> isGone(a, b), LONG)).isTrue();
-    b.call(() -> b.state = SharedLunState.open(b.gates, SimulatedHead.ARRAY, 1));
+    b.call(() -> b.state = SharedGate.open(b.gates, SimulatedHead.ARRAY, 1));
     assertThat(b.call(change(b, true)).modes()).isEqualTo(new ModeSettings(true, false));
   }
 
   private static boolean hasRecord(SimulatedHead head) throws Exception {
-    return head.call(() -> new KeptRecord(head.gates, SimulatedHead.ARRAY).read().isPresent());
+    return head.call(() -> new KeptRecord(head.gates, SimulatedHead.ARRAY).load().isPresent());
   }
 
   @Test
   void aLunThatIsMappedAnewAfterItsRecordWasLostKeepsTheNextOne() throws Exception {
     SimulatedHead a = joined(1);
-    a.call(() -> a.state = SharedLunState.open(a.gates, SimulatedHead.ARRAY, 1));
+    a.call(() -> a.state = SharedGate.open(a.gates, SimulatedHead.ARRAY, 1));
     assertThat(a.state.isLost()).isTrue();
     simulation.run(Duration.ofMillis(1500)); // it looks for the record now and then
 

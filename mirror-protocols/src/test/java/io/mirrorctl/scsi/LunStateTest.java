@@ -30,19 +30,19 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-class LocalLunStateTest {
+class LunStateTest {
   private static final long IDENTITY = 0x3000000000000001L;
   private static final Reservations REGISTERED =
       new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());
 
   @TempDir Path directory;
   private Path file;
-  private LocalLunState state;
+  private LunState state;
 
   @BeforeEach
   void open() throws IOException {
     file = directory.resolve("lun");
-    state = LocalLunState.open(new LunFile(file), IDENTITY, Env.system());
+    state = LunState.open(new LunFile(file), IDENTITY, Env.system());
   }
 
   @Test
@@ -98,7 +98,7 @@ class LocalLunStateTest {
             record.with(
                 new SessionHolds(Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
 
-    LunRecord next = LocalLunState.open(new LunFile(file), 2, Env.system()).record();
+    LunRecord next = LunState.open(new LunFile(file), 2, Env.system()).record();
     assertThat(next.reservations()).isEqualTo(REGISTERED);
     assertThat(next.modes()).isEqualTo(saved);
     assertThat(next.savedModes()).isEqualTo(saved);
@@ -134,7 +134,7 @@ class LocalLunStateTest {
             Uninterruptibles.awaitUninterruptibly(saved);
           }
         };
-    LocalLunState unit = LocalLunState.open(slow, IDENTITY, Env.system());
+    LunState unit = LunState.open(slow, IDENTITY, Env.system());
     FutureTask<LunRecord> change =
         begin(() -> unit.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)));
     saving.await();
@@ -171,18 +171,18 @@ class LocalLunStateTest {
             }
           }
         };
-    state = LocalLunState.open(failing, IDENTITY, Env.system());
+    state = LunState.open(failing, IDENTITY, Env.system());
     assertThatThrownBy(this::register).isInstanceOf(CheckCondition.class);
     assertThat(Thread.interrupted()).isTrue();
     assertThat(state.record().reservations()).isEqualTo(Reservations.NONE);
-    assertThat(LocalLunState.open(kept, IDENTITY, Env.system()).record().reservations())
+    assertThat(LunState.open(kept, IDENTITY, Env.system()).record().reservations())
         .isEqualTo(Reservations.NONE);
   }
 
   @Test
   void aBrokenRecordIsNotTakenForNone() throws Exception {
     Files.writeString(file, "mirrorctl-lun 9\n");
-    assertThatThrownBy(() -> LocalLunState.open(new LunFile(file), IDENTITY, Env.system()))
+    assertThatThrownBy(() -> LunState.open(new LunFile(file), IDENTITY, Env.system()))
         .isInstanceOf(IOException.class)
         .hasMessageStartingWith(file + " cannot be used, and with it who has reserved this disk")
         .hasMessageContaining("version 9");
@@ -205,7 +205,7 @@ class LocalLunStateTest {
   @Test
   void aDiskThatKeepsACommandStopsNeitherOthersNorTheChangeForEver() throws Exception {
     Env env = withoutWaiting();
-    LocalLunState unit = LocalLunState.open(new LunFile(file), IDENTITY, env);
+    LunState unit = LunState.open(new LunFile(file), IDENTITY, env);
     unit.tryEnter();
     assertThatThrownBy(
             () -> unit.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)))

@@ -1,0 +1,300 @@
+package io.mirrorctl.ha;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
+import com.google.errorprone.annotations.FormatMethod;
+import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.LunRecord.Cause;
+import io.mirrorctl.scsi.LunRecord.Change;
+import io.mirrorctl.scsi.LunState;
+import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.NexusSession;
+import io.mirrorctl.scsi.Refusal;
+import io.mirrorctl.scsi.Registrant;
+import io.mirrorctl.scsi.Reservations;
+import io.mirrorctl.scsi.SessionHolds;
+import io.mirrorctl.scsi.TargetPort;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.LinkedHashMap;
+import java.util.Optional;
+import java.util.SplittableRandom;
+
+/**
+ * A life of a node that serves a LUN alone, from a seed: initiators write, register, preempt each
+ * other and hold the LUN for a session, while the disk is slow, the store fails, and the process is
+ * killed, mostly when it saves. It throws what does not hold.
+ */
+final class LoneHeadWorld {
+  private static final int INITIATORS = 4;
+  private static final Duration TROUBLE = Duration.ofSeconds(90);
+  private static final Duration PEACE = Duration.ofMinutes(1);
+
+  private final Simulation simulation;
+  private final SplittableRandom random;
+  private final SimulatedArray array;
+
+  /** What outlasts the process. */
+  private Optional<LunRecord> stored = Optional.of(LunRecord.first(SimulatedHead.IDENTITY));
+
+  /** The registrations as initiators know them. */
+  private Reservations answered = Reservations.NONE;
+
+  /** Made by a change that is being saved and not answered yet: it may count after a kill. */
+  private Optional<LunRecord> inDoubt = Optional.empty();
+
+  /** Whether nothing more goes wrong, and whether all that did is over. */
+  private boolean ending;
+
+  private boolean calm;
+  private long processes;
+  private long sessions;
+  private int writes;
+  private int changes;
+  private int holds;
+
+  /**
+   * @param calm nothing goes wrong, so that nobody may be refused
+   */
+  LoneHeadWorld(long seed, boolean calm) {
+    this.calm = calm;
+    simulation = new Simulation(seed);
+    random = simulation.random();
+    array = new SimulatedArray(simulation);
+  }
+
+  void run() {
+    start();
+    simulation.run(TROUBLE);
+    ending = true;
+    simulation.run(PEACE);
+    calm = true;
+    writes = 0;
+    changes = 0;
+    holds = 0;
+    boolean goesOn = simulation.runUntil(() -> writes > 0 && changes > 0 && holds > 0, PEACE);
+    if (!goesOn) {
+      throw failure("%d writes, %d changes and %d holds in the end", writes, changes, holds);
+    }
+  }
+
+  @FormatMethod
+  private AssertionError failure(@FormatString String message, Object... args) {
+    return new AssertionError("%s: %s".formatted(simulation, message.formatted(args)));
+  }
+
+  /** Ends the life if that does not hold, on whichever thread it was noticed. */
+  @FormatMethod
+  private void check(boolean isTrue, @FormatString String message, Object... args) {
+    if (!isTrue) {
+      AssertionError found = failure(message, args);
+      simulation.after(
+          Duration.ZERO,
+          () -> {
+            throw found;
+          });
+    }
+  }
+
+  private Duration below(int millis) {
+    return Duration.ofMillis(random.nextInt(millis));
+  }
+
+  private boolean strikes(int onceIn) {
+    return !calm && !ending && random.nextInt(onceIn) == 0;
+  }
+
+  private void start() {
+    var head = new Head(++processes);
+    head.env.io().execute(head::serve);
+  }
+
+  /** One process of the node, with its way to the store. */
+  private final class Head implements LunStore {
+    private final long number;
+    private final SimulatedNode node;
+    private final Env env;
+    private LunState state;
+
+    /** Whether the last save has failed. The next one, which undoes it, does not. */
+    private boolean failed;
+
+    private boolean killed;
+
+    Head(long number) {
+      this.number = number;
+      this.node = simulation.node("alone" + number);
+      this.env = node.threadedEnv();
+    }
+
+    private void kill() {
+      if (!killed) {
+        killed = true;
+        node.kill();
+        array.fence(number); // the next process gets the disks when nothing is under way
+        simulation.after(below(3000), LoneHeadWorld.this::start);
+      }
+    }
+
+    @Override
+    public Optional<LunRecord> load() {
+      return stored;
+    }
+
+    @Override
+    public void save(LunRecord record) throws IOException {
+      boolean undoes = failed;
+      failed = !undoes && strikes(8);
+      if (!undoes) {
+        inDoubt = Optional.of(record);
+      }
+      if (strikes(15)) {
+        simulation.after(below(12), this::kill);
+      }
+      sleep(below(5));
+      if (!failed || random.nextBoolean()) {
+        stored = Optional.of(record);
+      }
+      sleep(below(5));
+      if (failed) {
+        throw new IOException("no space left");
+      }
+    }
+
+    private void sleep(Duration time) {
+      try {
+        env.sleep(time);
+      } catch (InterruptedException e) {
+        throw new AssertionError(e);
+      }
+    }
+
+    void serve() {
+      try {
+        state = LunState.open(this, SimulatedHead.IDENTITY, env);
+      } catch (IOException e) {
+        throw new AssertionError(e);
+      }
+      LunRecord first = state.record();
+      check(
+          first.reservations().equals(answered)
+              || inDoubt.map(LunRecord::reservations).equals(Optional.of(first.reservations())),
+          "the node starts with %s, and initiators know %s",
+          first.reservations(),
+          answered);
+      check(first.holds().equals(SessionHolds.NONE), "a hold outlasts its process: %s", first);
+      answered = first.reservations();
+      inDoubt = Optional.empty();
+      state.listen(this::changed);
+      for (int i = 0; i < INITIATORS; i++) {
+        int initiator = i;
+        env.io().execute(() -> work(initiator));
+      }
+    }
+
+    /** Initiators may know of a version from here on. */
+    private void changed(LunRecord old, LunRecord now) {
+      check(
+          now.version() == old.version() + 1,
+          "it hears of version %d after %d",
+          now.version(),
+          old.version());
+      if (!now.reservations().equals(old.reservations())) {
+        check(array.underWay().isEmpty(), "%s is under way in a change", array.underWay());
+        answered = now.reservations();
+      }
+    }
+
+    private void work(int initiator) {
+      while (true) {
+        try {
+          switch (random.nextInt(10)) {
+            case 0 -> changeKeys(initiator, Cause.REGISTER);
+            case 1 -> changeKeys(initiator, Cause.PREEMPT);
+            case 2 -> hold(initiator);
+            default -> write(initiator);
+          }
+        } catch (Refusal e) {
+          check(!calm, "it refuses without a cause: %s", e.getMessage());
+        } catch (IOException | InterruptedException e) {
+          throw new AssertionError(e);
+        }
+        sleep(below(200));
+      }
+    }
+
+    private void write(int initiator) throws Refusal, InterruptedException, IOException {
+      Reservations before = answered;
+      LunRecord record = state.enter();
+      try {
+        check(
+            record.reservations().generation() >= before.generation(),
+            "it answers by %s, and %s was answered before",
+            record.reservations(),
+            before);
+        if (record.reservations().isRegistered(registrant(initiator))) {
+          Duration takes = below(strikes(100) ? 40_000 : 20);
+          Await.done(array.write(node, number, initiator, record.version(), takes), "writing");
+          writes++;
+        }
+      } finally {
+        state.leave();
+      }
+    }
+
+    /** Registers an initiator, or has it preempted. */
+    private void changeKeys(int initiator, Cause cause) throws Refusal, InterruptedException {
+      var why =
+          new Change(cause, Optional.of(new NexusSession(registrant(initiator), 0, ++sessions)));
+      boolean registers = cause == Cause.REGISTER;
+      try {
+        var _ =
+            state.change(why, now -> now.with(withKey(now.reservations(), initiator, registers)));
+        changes++;
+      } finally {
+        inDoubt = inDoubt.filter(record -> !record.change().equals(why));
+      }
+    }
+
+    /** A session holds the LUN for a while, unless another one does, and ends. */
+    private void hold(int initiator) throws Refusal, InterruptedException {
+      var session = new NexusSession(registrant(initiator), 0, ++sessions);
+      var held = new SessionHolds(Optional.of(session), ImmutableSet.of(), Optional.empty());
+      var _ =
+          state.change(
+              new Change(Cause.HOLD, Optional.of(session)),
+              record -> record.holds().reserved().isEmpty() ? record.with(held) : record);
+      sleep(below(300));
+      if (state.record().holds().equals(held)) {
+        holds++;
+      }
+      check(state.ended(session).isDone(), "the end of a session waits");
+      check(!state.record().holds().equals(held), "a hold outlasts its session");
+    }
+  }
+
+  private static Registrant registrant(int initiator) {
+    return new Registrant(
+        new InitiatorPort("iqn.2026-01.org.example:i" + initiator, initiator),
+        new TargetPort("iqn.2026-01.org.example:disks", 1));
+  }
+
+  private static Reservations withKey(Reservations old, int initiator, boolean registered) {
+    if (old.isRegistered(registrant(initiator)) == registered) {
+      return old;
+    }
+    var keys = new LinkedHashMap<>(old.keys());
+    if (registered) {
+      keys.put(registrant(initiator), 1L + initiator);
+    } else {
+      keys.remove(registrant(initiator));
+    }
+    return new Reservations(old.generation() + 1, ImmutableMap.copyOf(keys), Optional.empty());
+  }
+}
