@@ -1,9 +1,8 @@
 package io.mirrorctl.scsi;
 
-import com.google.common.base.Splitter;
-import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Lines;
 import io.mirrorctl.scsi.LunRecord.Cause;
 import io.mirrorctl.scsi.LunRecord.Change;
 import io.mirrorctl.scsi.Reservations.Held;
@@ -11,7 +10,6 @@ import java.io.IOException;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
-import java.util.function.Function;
 
 /**
  * A unit's record as lines of text: docs/reference/formats.md. Equal records are equal texts, and a
@@ -40,40 +38,32 @@ public final class LunRecordCodec {
   private LunRecordCodec() {}
 
   public static String encode(LunRecord record) {
-    var text = new StringBuilder();
-    line(text, KIND, VERSION);
-    line(text, "version", record.version());
-    line(text, "identity", hex(record.identity()));
-    line(text, MODES, words(record.modes()));
-    line(text, SAVED_MODES, words(record.savedModes()));
-    record.sanitizing().ifPresent(one -> line(text, SANITIZING, words(one)));
+    var text = new Lines.Writer(KIND, VERSION);
+    text.line("version", record.version());
+    text.line("identity", hex(record.identity()));
+    text.line(MODES, words(record.modes()));
+    text.line(SAVED_MODES, words(record.savedModes()));
+    record.sanitizing().ifPresent(one -> text.line(SANITIZING, words(one)));
     Reservations reservations = record.reservations();
-    line(text, GENERATION, Integer.toUnsignedString(reservations.generation()));
-    reservations
-        .keys()
-        .forEach((who, key) -> line(text, REGISTRATION, hex(key) + " " + words(who)));
+    text.line(GENERATION, Integer.toUnsignedString(reservations.generation()));
+    reservations.keys().forEach((who, key) -> text.line(REGISTRATION, hex(key), words(who)));
     reservations
         .held()
         .ifPresent(held ->
-            line(
-                text,
+            text.line(
                 RESERVATION,
-                held.type().code() + " " + held.holder().map(LunRecordCodec::words).orElse(ALL)));
+                held.type().code(),
+                held.holder().map(LunRecordCodec::words).orElse(ALL)));
     SessionHolds holds = record.holds();
-    holds.reserved().ifPresent(who -> line(text, RESERVED, words(who)));
-    holds.preventing().forEach(who -> line(text, PREVENTING, words(who)));
-    holds.ejected().ifPresent(who -> line(text, EJECTED, words(who)));
+    holds.reserved().ifPresent(who -> text.line(RESERVED, words(who)));
+    holds.preventing().forEach(who -> text.line(PREVENTING, words(who)));
+    holds.ejected().ifPresent(who -> text.line(EJECTED, words(who)));
     HeadRoles roles = record.roles();
-    roles.preferred().ifPresent(group -> line(text, PREFERRED, group));
-    roles.master().ifPresent(who -> line(text, MASTER, who.group() + " " + hex(who.head())));
+    roles.preferred().ifPresent(group -> text.line(PREFERRED, group));
+    roles.master().ifPresent(who -> text.line(MASTER, who.group(), hex(who.head())));
     Change change = record.change();
-    line(
-        text, CHANGE, change.cause() + " " + change.by().map(LunRecordCodec::words).orElse(NOBODY));
+    text.line(CHANGE, change.cause(), change.by().map(LunRecordCodec::words).orElse(NOBODY));
     return text.toString();
-  }
-
-  private static void line(StringBuilder text, String key, Object value) {
-    text.append(key).append(' ').append(value).append('\n');
   }
 
   private static String words(ModeSettings modes) {
@@ -132,7 +122,7 @@ public final class LunRecordCodec {
   public static LunRecord decode(String text) throws IOException {
     LunRecord record;
     try {
-      record = new Reader(text).record();
+      record = Lines.read(text, KIND, VERSION, LunRecordCodec::record);
     } catch (IllegalArgumentException e) {
       throw new IOException(e.getMessage(), e);
     }
@@ -142,170 +132,111 @@ public final class LunRecordCodec {
     return record;
   }
 
-  /** Goes through the lines, throwing IllegalArgumentException for what it does not know. */
-  private static final class Reader {
-    private static final Splitter AT_LINE = Splitter.on('\n');
-    private static final Splitter AT_SPACE = Splitter.on(' ');
+  private static LunRecord record(Lines lines) {
+    return new LunRecord(
+        Long.parseLong(lines.value("version")),
+        hex(lines.value("identity")),
+        modes(lines, MODES),
+        modes(lines, SAVED_MODES),
+        lines.optional(SANITIZING, 8, LunRecordCodec::sanitizing),
+        reservations(lines),
+        new SessionHolds(
+            lines.optional(RESERVED, 6, LunRecordCodec::session),
+            ImmutableSet.copyOf(lines.all(PREVENTING, 6, LunRecordCodec::session)),
+            lines.optional(EJECTED, 6, LunRecordCodec::session)),
+        new HeadRoles(
+            lines.optional(PREFERRED, 1, words -> Integer.valueOf(words.getFirst())),
+            lines.optional(MASTER, 2, LunRecordCodec::master)),
+        change(lines));
+  }
 
-    private final List<String> lines;
-    private int next;
+  private static ModeSettings modes(Lines lines, String key) {
+    List<String> words = lines.words(key, 2);
+    return new ModeSettings(flag(words.get(0)), flag(words.get(1)));
+  }
 
-    Reader(String text) {
-      lines = AT_LINE.splitToList(text);
+  private static Sanitizing sanitizing(List<String> words) {
+    return new Sanitizing(
+        Integer.parseInt(words.get(0)),
+        flag(words.get(1)),
+        flag(words.get(2)),
+        Integer.parseInt(words.get(3)),
+        words.get(4),
+        Long.parseLong(words.get(5)),
+        Long.parseLong(words.get(6)),
+        flag(words.get(7)));
+  }
+
+  private static Reservations reservations(Lines lines) {
+    int generation = Integer.parseUnsignedInt(lines.value(GENERATION));
+    var keys = ImmutableMap.<Registrant, Long>builder();
+    for (List<String> words : lines.all(REGISTRATION, 5, words -> words)) {
+      keys.put(registrant(words.subList(1, 5)), hex(words.getFirst()));
     }
+    return new Reservations(
+        generation,
+        keys.buildOrThrow(),
+        lines.at(RESERVATION) ? Optional.of(held(lines)) : Optional.empty());
+  }
 
-    LunRecord record() {
-      String version = value(KIND);
-      if (!version.equals(Integer.toString(VERSION))) {
-        throw new IllegalArgumentException(
-            "it has version %s of %s, and this program knows version %d; use a newer one"
-                .formatted(version, KIND, VERSION));
-      }
-      var record =
-          new LunRecord(
-              Long.parseLong(value("version")),
-              hex(value("identity")),
-              modes(MODES),
-              modes(SAVED_MODES),
-              optional(SANITIZING, 8, Reader::sanitizing),
-              reservations(),
-              new SessionHolds(
-                  optional(RESERVED, 6, Reader::session),
-                  ImmutableSet.copyOf(all(PREVENTING, 6, Reader::session)),
-                  optional(EJECTED, 6, Reader::session)),
-              new HeadRoles(
-                  optional(PREFERRED, 1, words -> Integer.valueOf(words.getFirst())),
-                  optional(MASTER, 2, Reader::master)),
-              change());
-      if (next != lines.size() - 1 || !lines.get(next).isEmpty()) {
-        throw new IllegalArgumentException("line %d is not known".formatted(next + 1));
-      }
-      return record;
+  private static Held held(Lines lines) {
+    List<String> words = lines.words(RESERVATION);
+    ReservationType type = ReservationType.of(Integer.parseInt(words.getFirst()));
+    if (type == null) {
+      throw new IllegalArgumentException("reservation of unknown type " + words.getFirst());
     }
+    return new Held(
+        type,
+        words.size() == 2 && words.get(1).equals(ALL)
+            ? Optional.empty()
+            : Optional.of(registrant(lines.exactly(5, words).subList(1, 5))));
+  }
 
-    private ModeSettings modes(String key) {
-      List<String> words = words(key, 2);
-      return new ModeSettings(flag(words.get(0)), flag(words.get(1)));
-    }
+  private static HeadRoles.Master master(List<String> words) {
+    return new HeadRoles.Master(Integer.parseInt(words.get(0)), hex(words.get(1)));
+  }
 
-    private static Sanitizing sanitizing(List<String> words) {
-      return new Sanitizing(
-          Integer.parseInt(words.get(0)),
-          flag(words.get(1)),
-          flag(words.get(2)),
-          Integer.parseInt(words.get(3)),
-          words.get(4),
-          Long.parseLong(words.get(5)),
-          Long.parseLong(words.get(6)),
-          flag(words.get(7)));
-    }
+  private static Change change(Lines lines) {
+    List<String> words = lines.words(CHANGE);
+    return new Change(
+        Cause.valueOf(words.getFirst()),
+        words.size() == 2 && words.get(1).equals(NOBODY)
+            ? Optional.empty()
+            : Optional.of(session(lines.exactly(7, words).subList(1, 7))));
+  }
 
-    private Reservations reservations() {
-      int generation = Integer.parseUnsignedInt(value(GENERATION));
-      var keys = ImmutableMap.<Registrant, Long>builder();
-      for (List<String> words : all(REGISTRATION, 5, words -> words)) {
-        keys.put(registrant(words.subList(1, 5)), hex(words.getFirst()));
-      }
-      return new Reservations(
-          generation,
-          keys.buildOrThrow(),
-          at(RESERVATION) ? Optional.of(held()) : Optional.empty());
-    }
+  private static NexusSession session(List<String> words) {
+    return new NexusSession(
+        registrant(words.subList(2, 6)), hex(words.get(0)), Long.parseLong(words.get(1)));
+  }
 
-    private Held held() {
-      List<String> words = AT_SPACE.splitToList(value(RESERVATION));
-      ReservationType type = ReservationType.of(Integer.parseInt(words.getFirst()));
-      if (type == null) {
-        throw new IllegalArgumentException("reservation of unknown type " + words.getFirst());
-      }
-      return new Held(
-          type,
-          words.size() == 2 && words.get(1).equals(ALL)
-              ? Optional.empty()
-              : Optional.of(registrant(exactly(5, words).subList(1, 5))));
-    }
+  private static Registrant registrant(List<String> words) {
+    return new Registrant(
+        new InitiatorPort(name(words.get(0)), hex(words.get(1))),
+        new TargetPort(name(words.get(2)), Integer.parseInt(words.get(3))));
+  }
 
-    private static HeadRoles.Master master(List<String> words) {
-      return new HeadRoles.Master(Integer.parseInt(words.get(0)), hex(words.get(1)));
-    }
-
-    private Change change() {
-      List<String> words = AT_SPACE.splitToList(value(CHANGE));
-      return new Change(
-          Cause.valueOf(words.getFirst()),
-          words.size() == 2 && words.get(1).equals(NOBODY)
-              ? Optional.empty()
-              : Optional.of(session(exactly(7, words).subList(1, 7))));
-    }
-
-    private static NexusSession session(List<String> words) {
-      return new NexusSession(
-          registrant(words.subList(2, 6)), hex(words.get(0)), Long.parseLong(words.get(1)));
-    }
-
-    private static Registrant registrant(List<String> words) {
-      return new Registrant(
-          new InitiatorPort(name(words.get(0)), hex(words.get(1))),
-          new TargetPort(name(words.get(2)), Integer.parseInt(words.get(3))));
-    }
-
-    private static String name(String word) {
-      var name = new StringBuilder();
-      for (int i = 0; i < word.length(); i++) {
-        char c = word.charAt(i);
-        if (c == '%') {
-          if (i + 4 >= word.length()) {
-            throw new IllegalArgumentException("\"%s\" is cut off".formatted(word));
-          }
-          c = (char) HexFormat.fromHexDigits(word, i + 1, i + 5);
-          i += 4;
+  private static String name(String word) {
+    var name = new StringBuilder();
+    for (int i = 0; i < word.length(); i++) {
+      char c = word.charAt(i);
+      if (c == '%') {
+        if (i + 4 >= word.length()) {
+          throw new IllegalArgumentException("\"%s\" is cut off".formatted(word));
         }
-        name.append(c);
+        c = (char) HexFormat.fromHexDigits(word, i + 1, i + 5);
+        i += 4;
       }
-      return name.toString();
+      name.append(c);
     }
+    return name.toString();
+  }
 
-    private static long hex(String word) {
-      return HexFormat.fromHexDigitsToLong(word);
-    }
+  private static long hex(String word) {
+    return HexFormat.fromHexDigitsToLong(word);
+  }
 
-    private static boolean flag(String word) {
-      return word.equals("true"); // a third word is noticed when the record is written again
-    }
-
-    private <T> Optional<T> optional(String key, int count, Function<List<String>, T> read) {
-      return at(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
-    }
-
-    private <T> ImmutableList<T> all(String key, int count, Function<List<String>, T> read) {
-      var found = ImmutableList.<T>builder();
-      while (at(key)) {
-        found.add(read.apply(words(key, count)));
-      }
-      return found.build();
-    }
-
-    private List<String> words(String key, int count) {
-      return exactly(count, AT_SPACE.splitToList(value(key)));
-    }
-
-    private List<String> exactly(int count, List<String> words) {
-      if (words.size() != count) {
-        throw new IllegalArgumentException(
-            "line %d has %d words, not %d".formatted(next, words.size(), count));
-      }
-      return words;
-    }
-
-    private boolean at(String key) {
-      return next < lines.size() && lines.get(next).startsWith(key + " ");
-    }
-
-    private String value(String key) {
-      if (!at(key)) {
-        throw new IllegalArgumentException("line %d is not \"%s\"".formatted(next + 1, key));
-      }
-      return lines.get(next++).substring(key.length() + 1);
-    }
+  private static boolean flag(String word) {
+    return word.equals("true"); // a third word is noticed when the record is written again
   }
 }

@@ -70,16 +70,17 @@ class LunRecordCodecTest {
 
   @Test
   void whatIsNotKnownIsRefusedAndNotDropped() {
-    refused(TEXT + "colour blue\n", "line 18 is not known");
-    refused(TEXT.replace("generation", "colour blue\ngeneration"), "line 7 is not \"generation\"");
-    refused(TEXT.replace("modes true false", "modes true false 3"), "line 4 has 3 words, not 2");
+    refused(TEXT + "colour blue\n", "line 18 was not expected: \"colour blue\"");
+    refused(
+        TEXT.replace("generation", "colour blue\ngeneration"), "line 7 should be \"generation\"");
+    refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: 3 values, not 2");
     refused(TEXT.replace("modes true false", "modes true maybe"), "it is not written as this");
     refused(TEXT.replace("reservation 3", "reservation 4"), "reservation of unknown type 4");
     refused(TEXT.replace("change PREEMPT", "change PAINT"), "PAINT");
     refused(TEXT.replace("preferred 2", "preferred 0"), "port group 0");
     refused(TEXT.replace("master 1 ", "master 65536 "), "port group 65536");
-    refused(TEXT.substring(0, TEXT.length() - 1), "line 18 is not known");
-    refused("", "line 1 is not \"mirrorctl-lun\"");
+    refused(TEXT.substring(0, TEXT.length() - 1), "line 17: it is cut off");
+    refused("", "line 1 should be \"mirrorctl-lun\"");
   }
 
   @Test

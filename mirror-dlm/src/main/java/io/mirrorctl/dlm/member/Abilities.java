@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
 import java.util.concurrent.CompletableFuture;

@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.List;
@@ -20,28 +22,23 @@ record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) 
   }
 
   Bytes encode() {
-    var text = new StringBuilder();
-    text.append(KIND).append(' ').append(VERSION).append('\n');
-    text.append("clock-period-millis ").append(heartbeat.clockPeriodMillis()).append('\n');
-    text.append("send-multiple ").append(heartbeat.sendMultiple()).append('\n');
-    text.append("receive-multiple ").append(heartbeat.receiveMultiple()).append('\n');
-    parameters.forEach((key, value) ->
-        text.append("parameter ").append(key).append(' ').append(value).append('\n'));
+    var text = new Lines.Writer(KIND, VERSION);
+    text.line("clock-period-millis", heartbeat.clockPeriodMillis());
+    text.line("send-multiple", heartbeat.sendMultiple());
+    text.line("receive-multiple", heartbeat.receiveMultiple());
+    RecordText.write(text, parameters);
     return Bytes.utf8(text.toString());
   }
 
   static ClusterRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    Lines lines = Lines.of(path, data, KIND, VERSION);
+    return RecordText.read(path, data, KIND, VERSION, ClusterRecord::read);
+  }
+
+  private static ClusterRecord read(Lines lines) {
     int period = (int) lines.number("clock-period-millis", 0, Integer.MAX_VALUE);
     int send = (int) lines.number("send-multiple", 0, Integer.MAX_VALUE);
     int receive = (int) lines.number("receive-multiple", 0, Integer.MAX_VALUE);
-    SortedMap<String, String> parameters = lines.parameters();
-    lines.end();
-    try {
-      return new ClusterRecord(new Heartbeat(period, send, receive), parameters);
-    } catch (IllegalArgumentException e) {
-      throw lines.broken(e.getMessage());
-    }
+    return new ClusterRecord(new Heartbeat(period, send, receive), RecordText.parameters(lines));
   }
 
   /** What keeps a node from joining this cluster, one line for each, with both values. */

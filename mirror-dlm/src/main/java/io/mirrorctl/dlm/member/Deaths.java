@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;

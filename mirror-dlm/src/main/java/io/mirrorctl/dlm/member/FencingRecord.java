@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
 /**
@@ -11,13 +13,16 @@ record FencingRecord(boolean required) {
   private static final String KIND = "mirrorctl-fencing";
 
   Bytes encode() {
-    return Bytes.utf8("%s %d\nrequired %s\n".formatted(KIND, VERSION, required ? "yes" : "no"));
+    var text = new Lines.Writer(KIND, VERSION);
+    text.line("required", required ? "yes" : "no");
+    return Bytes.utf8(text.toString());
   }
 
   static FencingRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    Lines lines = Lines.of(path, data, KIND, VERSION);
-    boolean required = lines.flag(lines.value("required"), "yes", "no");
-    lines.end();
-    return new FencingRecord(required);
+    return RecordText.read(path, data, KIND, VERSION, FencingRecord::read);
+  }
+
+  private static FencingRecord read(Lines lines) {
+    return new FencingRecord(lines.flag(lines.value("required"), "yes", "no"));
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.member.ViewEntry.Attempt;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
 import io.mirrorctl.dlm.store.Bytes;

@@ -1,6 +1,8 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Lines;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 import java.util.SortedMap;
@@ -33,29 +35,27 @@ record MemberRecord(
   }
 
   Bytes encode() {
-    var text = new StringBuilder();
-    text.append(KIND).append(' ').append(VERSION).append('\n');
-    text.append("id ").append(Lines.text(id)).append('\n');
-    text.append("session-timeout-millis ").append(timeoutMillis).append('\n');
-    text.append("lease-millis ")
-        .append(ViewMember.leaseLength(timeoutMillis).toMillis())
-        .append('\n');
-    parameters.forEach((key, value) ->
-        text.append("parameter ").append(key).append(' ').append(value).append('\n'));
-    poison.ifPresent(why -> text.append("poison ").append(why).append('\n'));
+    var text = new Lines.Writer(KIND, VERSION);
+    text.line("id", RecordText.word(id));
+    text.line("session-timeout-millis", timeoutMillis);
+    text.line("lease-millis", ViewMember.leaseLength(timeoutMillis).toMillis());
+    RecordText.write(text, parameters);
+    poison.ifPresent(why -> text.line("poison", why));
     return Bytes.utf8(text.toString());
   }
 
   static MemberRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    Lines lines = Lines.of(path, data, KIND, VERSION);
-    Incarnation id = lines.incarnation(lines.value("id"));
+    return RecordText.read(path, data, KIND, VERSION, MemberRecord::read);
+  }
+
+  private static MemberRecord read(Lines lines) {
+    Incarnation id = RecordText.incarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
     long lease = ViewMember.leaseLength(timeout).toMillis();
     lines.number("lease-millis", lease, lease);
-    SortedMap<String, String> parameters = lines.parameters();
+    SortedMap<String, String> parameters = RecordText.parameters(lines);
     Optional<String> poison =
         lines.at("poison") ? Optional.of(lines.value("poison")) : Optional.empty();
-    lines.end();
     return new MemberRecord(id, timeout, parameters, poison);
   }
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;

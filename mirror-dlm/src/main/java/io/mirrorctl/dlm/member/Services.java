@@ -4,6 +4,7 @@ import static io.mirrorctl.dlm.member.Diagnostics.Agent.NOT_KNOWN;
 
 import io.mirrorctl.dlm.member.ClusterMember.Phase;
 import io.mirrorctl.dlm.member.Membership.Vouch;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.member.ViewEntry.Attempt;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
 import io.mirrorctl.dlm.store.CommitResult;

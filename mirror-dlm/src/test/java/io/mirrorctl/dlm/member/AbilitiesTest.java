@@ -21,7 +21,7 @@ class AbilitiesTest {
     parameter mirrorctl.arbiter no
     %sparameter mirrorctl.fence-agent no
     """
-        .formatted(Lines.text(id), parameter);
+        .formatted(RecordText.word(id), parameter);
   }
 
   private final MemoryPeers peers = new MemoryPeers();

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.member;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Vouch;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Entry;

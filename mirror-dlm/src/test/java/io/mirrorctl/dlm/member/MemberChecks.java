@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.member.View.Accusation;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.Simulation;

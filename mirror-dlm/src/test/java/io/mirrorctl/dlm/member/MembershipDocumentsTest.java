@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.io.IOException;
 import java.nio.file.Files;

@@ -1,0 +1,166 @@
+package io.mirrorctl.core.env;
+
+import com.google.common.base.Splitter;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Function;
+
+/**
+ * Reads a stored record of lines {@code key value}, the first of which names its kind and its
+ * version. Keys come in a fixed order, so that equal records are equal texts.
+ *
+ * <p>What does not fit is refused with an {@link IllegalArgumentException} that names the line.
+ */
+public final class Lines {
+
+  private static final Splitter AT_LINE = Splitter.on('\n');
+  private static final Splitter AT_SPACE = Splitter.on(' ');
+
+  private final List<String> lines;
+  private int next;
+
+  private Lines(String text) {
+    lines = AT_LINE.splitToList(text);
+  }
+
+  /** Writes such a record. */
+  public static final class Writer {
+    private final StringBuilder text = new StringBuilder();
+
+    public Writer(String kind, int version) {
+      line(kind, version);
+    }
+
+    /** Adds a line; its value is the words with a space between them. */
+    public void line(String key, Object... words) {
+      text.append(key);
+      for (Object word : words) {
+        text.append(' ').append(word);
+      }
+      text.append('\n');
+    }
+
+    @Override
+    public String toString() {
+      return text.toString();
+    }
+  }
+
+  /**
+   * Reads a whole record.
+   *
+   * @param content reads the lines after the first; a line that it leaves over is refused
+   */
+  public static <T> T read(String text, String kind, int version, Function<Lines, T> content) {
+    var lines = new Lines(text);
+    String found = lines.value(kind);
+    if (!found.equals(Integer.toString(version))) {
+      throw new IllegalArgumentException(
+          "it has version %s of %s, and this program knows version %d; use a newer one"
+              .formatted(found, kind, version));
+    }
+    T record = content.apply(lines);
+    lines.end();
+    return record;
+  }
+
+  private void end() {
+    if (next == lines.size()) {
+      throw broken("it is cut off");
+    }
+    if (next < lines.size() - 1 || !lines.get(next).isEmpty()) {
+      throw new IllegalArgumentException(
+          "line %d was not expected: \"%s\"".formatted(next + 1, lines.get(next)));
+    }
+  }
+
+  /** Whether the next line has this key. */
+  public boolean at(String key) {
+    return next < lines.size() && lines.get(next).startsWith(key + " ");
+  }
+
+  /** The value of the next line, which must have this key. */
+  public String value(String key) {
+    if (!at(key)) {
+      throw new IllegalArgumentException("line %d should be \"%s\"".formatted(next + 1, key));
+    }
+    return lines.get(next++).substring(key.length() + 1);
+  }
+
+  /** The same as a number. */
+  public long number(String key, long least, long most) {
+    return parsed(value(key), least, most);
+  }
+
+  /** The same as words. */
+  public List<String> words(String key) {
+    return AT_SPACE.splitToList(value(key));
+  }
+
+  /** The same, of which there must be so many. */
+  public List<String> words(String key, int count) {
+    return exactly(count, words(key));
+  }
+
+  /** The next line, if it has this key. */
+  public <T> Optional<T> optional(String key, int count, Function<List<String>, T> read) {
+    return at(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
+  }
+
+  /** The next lines, as long as they have this key. */
+  public <T> List<T> all(String key, int count, Function<List<String>, T> read) {
+    List<T> found = new ArrayList<>();
+    while (at(key)) {
+      found.add(read.apply(words(key, count)));
+    }
+    return found;
+  }
+
+  // for parts of the line that was read last
+
+  /** The words, if there are so many. */
+  public List<String> exactly(int count, List<String> words) {
+    if (words.size() != count) {
+      throw broken("%d values, not %d".formatted(words.size(), count));
+    }
+    return words;
+  }
+
+  /** A decimal number in this range, without a plus sign or leading zeroes. */
+  public long parsed(String word, long least, long most) {
+    long number;
+    try {
+      number = Long.parseLong(word);
+    } catch (NumberFormatException e) {
+      throw broken("\"%s\" is not a number".formatted(word));
+    }
+    if (number < least || number > most || !Long.toString(number).equals(word)) {
+      throw broken("%s; it must be %d to %d, plainly written".formatted(word, least, most));
+    }
+    return number;
+  }
+
+  /** The constant of this name. */
+  public <E extends Enum<E>> E named(String word, Class<E> constants) {
+    for (E constant : constants.getEnumConstants()) {
+      if (constant.name().equals(word)) {
+        return constant;
+      }
+    }
+    throw broken("\"%s\" is not known".formatted(word));
+  }
+
+  /** Whether the word is the first of these two. */
+  public boolean flag(String word, String yes, String no) {
+    if (!word.equals(yes) && !word.equals(no)) {
+      throw broken("\"%s\" is neither \"%s\" nor \"%s\"".formatted(word, yes, no));
+    }
+    return word.equals(yes);
+  }
+
+  /** The refusal of this line. */
+  public IllegalArgumentException broken(String why) {
+    return new IllegalArgumentException("line %d: %s".formatted(next, why));
+  }
+}
