@@ -51,6 +51,9 @@ public record BitmapHeader(
 
   private static final int CLUSTER_NAME_BYTES = 64;
 
+  private static final BitmapHeader ZERO =
+      new BitmapHeader(0, new UUID(0, 0), 0, 0, 0, 0, 0, 0, 0, 0, 0, "");
+
   /**
    * Refuses what has no place on disk.
    *
@@ -87,45 +90,30 @@ public record BitmapHeader(
 
   /** A builder that starts with this header's values. */
   public Builder toBuilder() {
-    return new Builder(this);
+    return new Builder();
   }
 
   /** A builder for an internal bitmap with a daemon sleep of 5 s. */
   public static Builder builder() {
-    return new Builder();
+    return ZERO.toBuilder().version(VERSION_INTERNAL).daemonSleep(5);
   }
 
   /** Collects the fields of a {@link BitmapHeader}; its setters are documented there. */
-  public static final class Builder {
-    private int version = VERSION_INTERNAL;
-    private UUID uuid = new UUID(0, 0);
-    private long events;
-    private long eventsCleared;
-    private long syncSize;
-    private int state;
-    private long chunksize;
-    private int daemonSleep = 5;
-    private int writeBehind;
-    private int sectorsReserved;
-    private int nodes;
-    private String clusterName = "";
+  public final class Builder {
+    private int version = BitmapHeader.this.version;
+    private UUID uuid = BitmapHeader.this.uuid;
+    private long events = BitmapHeader.this.events;
+    private long eventsCleared = BitmapHeader.this.eventsCleared;
+    private long syncSize = BitmapHeader.this.syncSize;
+    private int state = BitmapHeader.this.state;
+    private long chunksize = BitmapHeader.this.chunksize;
+    private int daemonSleep = BitmapHeader.this.daemonSleep;
+    private int writeBehind = BitmapHeader.this.writeBehind;
+    private int sectorsReserved = BitmapHeader.this.sectorsReserved;
+    private int nodes = BitmapHeader.this.nodes;
+    private String clusterName = BitmapHeader.this.clusterName;
 
     private Builder() {}
-
-    private Builder(BitmapHeader from) {
-      version = from.version;
-      uuid = from.uuid;
-      events = from.events;
-      eventsCleared = from.eventsCleared;
-      syncSize = from.syncSize;
-      state = from.state;
-      chunksize = from.chunksize;
-      daemonSleep = from.daemonSleep;
-      writeBehind = from.writeBehind;
-      sectorsReserved = from.sectorsReserved;
-      nodes = from.nodes;
-      clusterName = from.clusterName;
-    }
 
     public Builder version(int value) {
       version = value;

@@ -130,6 +130,13 @@ public record Superblock(
   /** As {@link #KEEPS_REDO}. */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
+  private static final UUID NO_UUID = new UUID(0, 0);
+  private static final ImmutableIntArray NO_ROLES = ImmutableIntArray.of();
+  private static final Superblock ZERO =
+      new Superblock(
+          0, NO_UUID, "", 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, NO_UUID, 0, 0, 0,
+          0, 0, 0, 0, 0, NO_ROLES);
+
   /**
    * Refuses what has no place on disk.
    *
@@ -293,85 +300,50 @@ public record Superblock(
 
   /** A builder that starts with this superblock's values. */
   public Builder toBuilder() {
-    return new Builder(this);
+    return new Builder();
   }
 
   /** A builder for a RAID1 superblock at sector 8; everything else is zero or empty. */
   public static Builder builder() {
-    return new Builder();
+    return ZERO.toBuilder().level(1).superOffset(SUPER_OFFSET);
   }
 
   /** Collects the fields of a {@link Superblock}; its setters are documented there. */
-  public static final class Builder {
-    private int featureMap;
-    private UUID setUuid = new UUID(0, 0);
-    private String setName = "";
-    private long ctime;
-    private int level = 1;
-    private int layout;
-    private long size;
-    private int chunksize;
-    private int raidDisks;
-    private int bitmapOffset;
-    private int newLevel;
-    private long reshapePosition;
-    private int deltaDisks;
-    private int newLayout;
-    private int newChunk;
-    private int newOffset;
-    private long dataOffset;
-    private long dataSize;
-    private long superOffset = SUPER_OFFSET;
-    private long recoveryOffset;
-    private int devNumber;
-    private int cntCorrectedRead;
-    private UUID deviceUuid = new UUID(0, 0);
-    private int devflags;
-    private int bblogShift;
-    private int bblogSize;
-    private int bblogOffset;
-    private long utime;
-    private long events;
-    private long resyncOffset;
-    private int logicalBlockSize;
-    private ImmutableIntArray devRoles = ImmutableIntArray.of();
+  public final class Builder {
+    private int featureMap = Superblock.this.featureMap;
+    private UUID setUuid = Superblock.this.setUuid;
+    private String setName = Superblock.this.setName;
+    private long ctime = Superblock.this.ctime;
+    private int level = Superblock.this.level;
+    private int layout = Superblock.this.layout;
+    private long size = Superblock.this.size;
+    private int chunksize = Superblock.this.chunksize;
+    private int raidDisks = Superblock.this.raidDisks;
+    private int bitmapOffset = Superblock.this.bitmapOffset;
+    private int newLevel = Superblock.this.newLevel;
+    private long reshapePosition = Superblock.this.reshapePosition;
+    private int deltaDisks = Superblock.this.deltaDisks;
+    private int newLayout = Superblock.this.newLayout;
+    private int newChunk = Superblock.this.newChunk;
+    private int newOffset = Superblock.this.newOffset;
+    private long dataOffset = Superblock.this.dataOffset;
+    private long dataSize = Superblock.this.dataSize;
+    private long superOffset = Superblock.this.superOffset;
+    private long recoveryOffset = Superblock.this.recoveryOffset;
+    private int devNumber = Superblock.this.devNumber;
+    private int cntCorrectedRead = Superblock.this.cntCorrectedRead;
+    private UUID deviceUuid = Superblock.this.deviceUuid;
+    private int devflags = Superblock.this.devflags;
+    private int bblogShift = Superblock.this.bblogShift;
+    private int bblogSize = Superblock.this.bblogSize;
+    private int bblogOffset = Superblock.this.bblogOffset;
+    private long utime = Superblock.this.utime;
+    private long events = Superblock.this.events;
+    private long resyncOffset = Superblock.this.resyncOffset;
+    private int logicalBlockSize = Superblock.this.logicalBlockSize;
+    private ImmutableIntArray devRoles = Superblock.this.devRoles;
 
     private Builder() {}
-
-    private Builder(Superblock from) {
-      featureMap = from.featureMap;
-      setUuid = from.setUuid;
-      setName = from.setName;
-      ctime = from.ctime;
-      level = from.level;
-      layout = from.layout;
-      size = from.size;
-      chunksize = from.chunksize;
-      raidDisks = from.raidDisks;
-      bitmapOffset = from.bitmapOffset;
-      newLevel = from.newLevel;
-      reshapePosition = from.reshapePosition;
-      deltaDisks = from.deltaDisks;
-      newLayout = from.newLayout;
-      newChunk = from.newChunk;
-      newOffset = from.newOffset;
-      dataOffset = from.dataOffset;
-      dataSize = from.dataSize;
-      superOffset = from.superOffset;
-      recoveryOffset = from.recoveryOffset;
-      devNumber = from.devNumber;
-      cntCorrectedRead = from.cntCorrectedRead;
-      deviceUuid = from.deviceUuid;
-      devflags = from.devflags;
-      bblogShift = from.bblogShift;
-      bblogSize = from.bblogSize;
-      bblogOffset = from.bblogOffset;
-      utime = from.utime;
-      events = from.events;
-      resyncOffset = from.resyncOffset;
-      logicalBlockSize = from.logicalBlockSize;
-      devRoles = from.devRoles;
-    }
 
     public Builder featureMap(int value) {
       featureMap = value;

@@ -5,6 +5,7 @@ import java.util.Collections;
 import java.util.Map;
 import java.util.SortedMap;
 import java.util.TreeMap;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
@@ -99,77 +100,30 @@ public record MemberSettings(
 
   /** These, with another heartbeat. */
   public MemberSettings with(Heartbeat other) {
-    return new MemberSettings(
-        node,
-        maxNodes,
-        version,
-        parameters,
-        other,
-        ioMargin,
-        stageLimit,
-        arbitrationTimeout,
-        equaliser,
-        fenceRetry);
+    return changed(draft -> draft.heartbeat = other);
   }
 
   /** These, with other parameters. */
   public MemberSettings with(Map<String, String> other) {
-    return new MemberSettings(
-        node,
-        maxNodes,
-        version,
-        new TreeMap<>(other),
-        heartbeat,
-        ioMargin,
-        stageLimit,
-        arbitrationTimeout,
-        equaliser,
-        fenceRetry);
+    return changed(draft -> draft.parameters = new TreeMap<>(other));
   }
 
   /** These, with another I/O margin. */
   public MemberSettings withIoMargin(Duration other) {
-    return new MemberSettings(
-        node,
-        maxNodes,
-        version,
-        parameters,
-        heartbeat,
-        other,
-        stageLimit,
-        arbitrationTimeout,
-        equaliser,
-        fenceRetry);
+    return changed(draft -> draft.ioMargin = other);
   }
 
   /** These, with other limits of time for arbitration. */
   public MemberSettings withArbitration(Duration timeout, Duration otherEqualiser) {
-    return new MemberSettings(
-        node,
-        maxNodes,
-        version,
-        parameters,
-        heartbeat,
-        ioMargin,
-        stageLimit,
-        timeout,
-        otherEqualiser,
-        fenceRetry);
+    return changed(draft -> {
+      draft.arbitrationTimeout = timeout;
+      draft.equaliser = otherEqualiser;
+    });
   }
 
   /** These, with another limit of time for a stage of a regroup. */
   public MemberSettings withStageLimit(Duration other) {
-    return new MemberSettings(
-        node,
-        maxNodes,
-        version,
-        parameters,
-        heartbeat,
-        ioMargin,
-        other,
-        arbitrationTimeout,
-        equaliser,
-        fenceRetry);
+    return changed(draft -> draft.stageLimit = other);
   }
 
   /**
@@ -187,5 +141,31 @@ public record MemberSettings(
     all.put("mirrorctl.max-nodes", Integer.toString(maxNodes));
     all.put("mirrorctl.io-margin-millis", Long.toString(ioMargin.toMillis()));
     return all;
+  }
+
+  private MemberSettings changed(Consumer<Draft> change) {
+    var draft = new Draft();
+    change.accept(draft);
+    return new MemberSettings(
+        node,
+        maxNodes,
+        version,
+        draft.parameters,
+        draft.heartbeat,
+        draft.ioMargin,
+        draft.stageLimit,
+        draft.arbitrationTimeout,
+        draft.equaliser,
+        fenceRetry);
+  }
+
+  /** What a copy can have otherwise; it begins with the values of this one. */
+  private final class Draft {
+    SortedMap<String, String> parameters = parameters();
+    Heartbeat heartbeat = heartbeat();
+    Duration ioMargin = ioMargin();
+    Duration stageLimit = stageLimit();
+    Duration arbitrationTimeout = arbitrationTimeout();
+    Duration equaliser = equaliser();
   }
 }

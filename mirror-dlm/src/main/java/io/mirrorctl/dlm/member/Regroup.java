@@ -152,18 +152,7 @@ final class Regroup {
       }
     }
     boolean ask = !away.isEmpty() && up.size() <= away.size();
-    return new View(
-        view.epoch(),
-        view.stage(),
-        view.reached(),
-        view.nextIncarnation(),
-        view.members(),
-        view.news(),
-        ask,
-        ask ? wonBefore(before, view) : view.winner(),
-        view.owner(),
-        view.accusations(),
-        view.cause());
+    return view.arbitrated(ask, ask ? wonBefore(before, view) : view.winner());
   }
 
   /** A member has passed a stage; if it was the last, the next stage begins. */

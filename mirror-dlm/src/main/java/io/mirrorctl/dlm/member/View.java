@@ -5,6 +5,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
@@ -125,77 +126,54 @@ record View(
   View with(List<ViewMember> others) {
     List<ViewMember> sorted = new ArrayList<>(others);
     sorted.sort(Comparator.comparing(ViewMember::id));
-    return new View(
-        epoch,
-        stage,
-        reached,
-        nextIncarnation,
-        sorted,
-        news,
-        arbitrate,
-        winner,
-        owner,
-        accusations,
-        cause);
+    return changed(draft -> draft.members = sorted);
   }
 
   View at(Stage other) {
-    return new View(
-        epoch,
-        other,
-        reached,
-        nextIncarnation,
-        members,
-        news,
-        arbitrate,
-        winner,
-        owner,
-        accusations,
-        cause);
+    return changed(draft -> draft.stage = other);
   }
 
   View wonBy(Optional<Incarnation> who) {
-    return new View(
-        epoch,
-        stage,
-        reached,
-        nextIncarnation,
-        members,
-        news,
-        arbitrate,
-        who,
-        owner,
-        accusations,
-        cause);
+    return changed(draft -> draft.winner = who);
+  }
+
+  /** With the arbiters asked or not, and the winner so far. */
+  View arbitrated(boolean asked, Optional<Incarnation> who) {
+    return changed(draft -> draft.arbitrate = asked).wonBy(who);
   }
 
   View ownedBy(Optional<Incarnation> who) {
-    return new View(
-        epoch,
-        stage,
-        reached,
-        nextIncarnation,
-        members,
-        news,
-        arbitrate,
-        winner,
-        who,
-        accusations,
-        cause);
+    return changed(draft -> draft.owner = who);
   }
 
   View accusedOf(List<Accusation> reports) {
+    return changed(draft -> draft.accusations = reports);
+  }
+
+  private View changed(Consumer<Draft> change) {
+    var draft = new Draft();
+    change.accept(draft);
     return new View(
         epoch,
-        stage,
+        draft.stage,
         reached,
         nextIncarnation,
-        members,
+        draft.members,
         news,
-        arbitrate,
-        winner,
-        owner,
-        reports,
+        draft.arbitrate,
+        draft.winner,
+        draft.owner,
+        draft.accusations,
         cause);
+  }
+
+  /** What a copy can have otherwise; it begins with the values of this one. */
+  private final class Draft {
+    Stage stage = stage();
+    List<ViewMember> members = members();
+    boolean arbitrate = arbitrate();
+    Optional<Incarnation> winner = winner();
+    Optional<Incarnation> owner = owner();
+    List<Accusation> accusations = accusations();
   }
 }

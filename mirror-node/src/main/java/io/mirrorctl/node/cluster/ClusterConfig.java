@@ -10,6 +10,7 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalInt;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
@@ -80,17 +81,7 @@ public record ClusterConfig(
 
   /** The same with another session timeout, from 1 s on. */
   public ClusterConfig withSessionTimeout(Duration timeout) {
-    return new ClusterConfig(
-        cluster,
-        node,
-        number,
-        servers,
-        embedded,
-        Optional.of(timeout),
-        fence,
-        reservations,
-        arbiter,
-        paths);
+    return changed(draft -> draft.sessionTimeout = Optional.of(timeout));
   }
 
   /**
@@ -99,17 +90,7 @@ public record ClusterConfig(
    * @param command run by {@code sh} as {@code mirrorctl help fencing} says
    */
   public ClusterConfig withFence(String command) {
-    return new ClusterConfig(
-        cluster,
-        node,
-        number,
-        servers,
-        embedded,
-        sessionTimeout,
-        Optional.of(command),
-        reservations,
-        arbiter,
-        paths);
+    return changed(draft -> draft.fence = Optional.of(command));
   }
 
   /**
@@ -117,8 +98,7 @@ public record ClusterConfig(
    * need it then, and SCSI or NVMe disks that can do that.
    */
   public ClusterConfig withReservations() {
-    return new ClusterConfig(
-        cluster, node, number, servers, embedded, sessionTimeout, fence, true, arbiter, paths);
+    return changed(draft -> draft.reservations = true);
   }
 
   /**
@@ -127,17 +107,7 @@ public record ClusterConfig(
    * @param command run by {@code sh} as {@code mirrorctl help quorum} says
    */
   public ClusterConfig withArbiter(String command) {
-    return new ClusterConfig(
-        cluster,
-        node,
-        number,
-        servers,
-        embedded,
-        sessionTimeout,
-        fence,
-        reservations,
-        Optional.of(command),
-        paths);
+    return changed(draft -> draft.arbiter = Optional.of(command));
   }
 
   MemberSettings settings(int claimed) {
@@ -174,5 +144,29 @@ public record ClusterConfig(
         millis);
     int send = (int) Math.ceilDiv(millis, (long) RENEWALS * LONGEST_TICK_MILLIS);
     return new Heartbeat((int) Math.ceilDiv(millis, (long) send * RENEWALS), send, RENEWALS);
+  }
+
+  private ClusterConfig changed(Consumer<Draft> change) {
+    var draft = new Draft();
+    change.accept(draft);
+    return new ClusterConfig(
+        cluster,
+        node,
+        number,
+        servers,
+        embedded,
+        draft.sessionTimeout,
+        draft.fence,
+        draft.reservations,
+        draft.arbiter,
+        paths);
+  }
+
+  /** What a copy can have otherwise; it begins with the values of this one. */
+  private final class Draft {
+    Optional<Duration> sessionTimeout = sessionTimeout();
+    Optional<String> fence = fence();
+    boolean reservations = reservations();
+    Optional<String> arbiter = arbiter();
   }
 }

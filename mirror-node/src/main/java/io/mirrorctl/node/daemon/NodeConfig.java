@@ -13,6 +13,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.Consumer;
 
 /**
  * How a node is to run.
@@ -128,111 +129,32 @@ public record NodeConfig(
 
   /** A node of a cluster, and nothing else. */
   public static NodeConfig of(ClusterConfig cluster) {
-    NodeConfig alone = of(cluster.node());
-    return new NodeConfig(
-        alone.name,
-        alone.socket,
-        alone.nbd,
-        alone.tls,
-        alone.diskTls,
-        Optional.of(cluster),
-        alone.arrays,
-        alone.scan,
-        alone.http,
-        alone.allowed,
-        alone.targets,
-        alone.diskTimeout,
-        alone.settings);
+    return of(cluster.node()).changed(draft -> draft.cluster = Optional.of(cluster));
   }
 
   /** The same with a control socket. */
   public NodeConfig withSocket(Path path) {
-    return new NodeConfig(
-        name,
-        Optional.of(path),
-        nbd,
-        tls,
-        diskTls,
-        cluster,
-        arrays,
-        scan,
-        http,
-        allowed,
-        targets,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.socket = Optional.of(path));
   }
 
   /** The same, offering its arrays over NBD. */
   public NodeConfig withNbd(Endpoint... addresses) {
-    return new NodeConfig(
-        name,
-        socket,
-        List.of(addresses),
-        tls,
-        diskTls,
-        cluster,
-        arrays,
-        scan,
-        http,
-        allowed,
-        targets,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.nbd = List.of(addresses));
   }
 
   /** The same with arrays to be assembled before it serves. */
   public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
-    return new NodeConfig(
-        name,
-        socket,
-        nbd,
-        tls,
-        diskTls,
-        cluster,
-        List.of(wanted),
-        scan,
-        http,
-        allowed,
-        targets,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.arrays = List.of(wanted));
   }
 
   /** The same, looking for members. */
   public NodeConfig withScan(ScanConfig wanted) {
-    return new NodeConfig(
-        name,
-        socket,
-        nbd,
-        tls,
-        diskTls,
-        cluster,
-        arrays,
-        wanted,
-        http,
-        allowed,
-        targets,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.scan = wanted);
   }
 
   /** The same, reporting its status over HTTP. */
   public NodeConfig withHttp(HttpAddress address) {
-    return new NodeConfig(
-        name,
-        socket,
-        nbd,
-        tls,
-        diskTls,
-        cluster,
-        arrays,
-        scan,
-        Optional.of(address),
-        allowed,
-        targets,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.http = Optional.of(address));
   }
 
   /**
@@ -240,9 +162,7 @@ public record NodeConfig(
    * without it; zero for ever.
    */
   public NodeConfig withDiskTimeout(Duration wanted) {
-    return new NodeConfig(
-        name, socket, nbd, tls, diskTls, cluster, arrays, scan, http, allowed, targets, wanted,
-        settings);
+    return changed(draft -> draft.diskTimeout = wanted);
   }
 
   /**
@@ -250,37 +170,43 @@ public record NodeConfig(
    * mirrorctl target} creates and changes them.
    */
   public NodeConfig withTargets(TargetConfig wanted) {
-    return new NodeConfig(
-        name,
-        socket,
-        nbd,
-        tls,
-        diskTls,
-        cluster,
-        arrays,
-        scan,
-        http,
-        allowed,
-        wanted,
-        diskTimeout,
-        settings);
+    return changed(draft -> draft.targets = wanted);
   }
 
   /** The same, reporting that it was started with these settings. */
   public NodeConfig withSettings(Map<String, Object> told) {
+    return changed(draft -> draft.settings = told);
+  }
+
+  private NodeConfig changed(Consumer<Draft> change) {
+    var draft = new Draft();
+    change.accept(draft);
     return new NodeConfig(
         name,
-        socket,
-        nbd,
+        draft.socket,
+        draft.nbd,
         tls,
         diskTls,
-        cluster,
-        arrays,
-        scan,
-        http,
+        draft.cluster,
+        draft.arrays,
+        draft.scan,
+        draft.http,
         allowed,
-        targets,
-        diskTimeout,
-        told);
+        draft.targets,
+        draft.diskTimeout,
+        draft.settings);
+  }
+
+  /** What a copy can have otherwise; it begins with the values of this one. */
+  private final class Draft {
+    Optional<Path> socket = socket();
+    List<Endpoint> nbd = nbd();
+    Optional<ClusterConfig> cluster = cluster();
+    List<NodeRequest.Assemble> arrays = arrays();
+    ScanConfig scan = scan();
+    Optional<HttpAddress> http = http();
+    TargetConfig targets = targets();
+    Duration diskTimeout = diskTimeout();
+    Map<String, Object> settings = settings();
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import java.time.Duration;
 import java.util.List;
+import java.util.function.Consumer;
 
 /**
  * How an {@link NbdServer} is to run.
@@ -82,66 +83,61 @@ public record NbdServerConfig(
   }
 
   public NbdServerConfig withTls(NbdTls value) {
-    return new NbdServerConfig(
-        addresses,
-        allowed,
-        value,
-        connections,
-        requestsPerConnection,
-        threads,
-        inFlightBytes,
-        maxRequestBytes,
-        handshakeLimit,
-        stallLimit,
-        drainLimit);
+    return changed(draft -> draft.tls = value);
   }
 
   /** Only for clients from these addresses, and those of Unix sockets. */
   public NbdServerConfig withAllowed(List<AddressRange> ranges) {
-    return new NbdServerConfig(
-        addresses,
-        ranges,
-        tls,
-        connections,
-        requestsPerConnection,
-        threads,
-        inFlightBytes,
-        maxRequestBytes,
-        handshakeLimit,
-        stallLimit,
-        drainLimit);
+    return changed(draft -> draft.allowed = ranges);
   }
 
   /** Other limits of size. */
   public NbdServerConfig withLimits(
       int connections, int requestsPerConnection, int threads, long inFlightBytes) {
-    return new NbdServerConfig(
-        addresses,
-        allowed,
-        tls,
-        connections,
-        requestsPerConnection,
-        threads,
-        inFlightBytes,
-        maxRequestBytes,
-        handshakeLimit,
-        stallLimit,
-        drainLimit);
+    return changed(draft -> {
+      draft.connections = connections;
+      draft.requestsPerConnection = requestsPerConnection;
+      draft.threads = threads;
+      draft.inFlightBytes = inFlightBytes;
+    });
   }
 
   /** Other limits of time. */
   public NbdServerConfig withTimes(Duration handshake, Duration stall, Duration drain) {
+    return changed(draft -> {
+      draft.handshakeLimit = handshake;
+      draft.stallLimit = stall;
+      draft.drainLimit = drain;
+    });
+  }
+
+  private NbdServerConfig changed(Consumer<Draft> change) {
+    var draft = new Draft();
+    change.accept(draft);
     return new NbdServerConfig(
         addresses,
-        allowed,
-        tls,
-        connections,
-        requestsPerConnection,
-        threads,
-        inFlightBytes,
+        draft.allowed,
+        draft.tls,
+        draft.connections,
+        draft.requestsPerConnection,
+        draft.threads,
+        draft.inFlightBytes,
         maxRequestBytes,
-        handshake,
-        stall,
-        drain);
+        draft.handshakeLimit,
+        draft.stallLimit,
+        draft.drainLimit);
+  }
+
+  /** What a copy can have otherwise; it begins with the values of this one. */
+  private final class Draft {
+    List<AddressRange> allowed = allowed();
+    NbdTls tls = tls();
+    int connections = connections();
+    int requestsPerConnection = requestsPerConnection();
+    int threads = threads();
+    long inFlightBytes = inFlightBytes();
+    Duration handshakeLimit = handshakeLimit();
+    Duration stallLimit = stallLimit();
+    Duration drainLimit = drainLimit();
   }
 }
