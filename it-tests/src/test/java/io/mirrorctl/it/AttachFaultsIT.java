@@ -66,7 +66,7 @@ class AttachFaultsIT {
   }
 
   private static Tool mirrorctl(Object... arguments) {
-    List<Object> command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    List<Object> command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));
     return Tool.of(command).environment("RUNTIME_DIRECTORY", directory.resolve("run"));
   }
@@ -286,7 +286,7 @@ class AttachFaultsIT {
   @Tag("nightly")
   void whoWaitsIsToldWhatFor(String way) throws IOException {
     mirrorctl("detach", "v").run();
-    var command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(
         List.of(
             "attach",

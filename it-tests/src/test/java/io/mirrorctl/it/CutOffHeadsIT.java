@@ -2,7 +2,6 @@ package io.mirrorctl.it;
 
 import java.io.IOException;
 import java.nio.file.Path;
-import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -16,8 +15,6 @@ class CutOffHeadsIT {
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
     HeadRounds.run(
-        directory,
-        7,
-        List.of(HeadTrouble.WITHOUT_ZOOKEEPER, HeadTrouble.WITHOUT_INTERLINK, HeadTrouble.ALONE));
+        directory, HeadTrouble.WITHOUT_ZOOKEEPER, HeadTrouble.WITHOUT_INTERLINK, HeadTrouble.ALONE);
   }
 }

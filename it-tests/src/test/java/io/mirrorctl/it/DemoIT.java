@@ -40,7 +40,7 @@ class DemoIT {
   }
 
   private List<String> command(Object... arguments) {
-    var command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var command = new ArrayList<>(Jvm.mirrorctl());
     command.add(1, "-Djava.io.tmpdir=" + scratch);
     command.addAll(0, List.of("env", "XDG_STATE_HOME=" + usersState()));
     command.add("demo");

@@ -27,7 +27,7 @@ final class DiskProcess implements AutoCloseable {
   /** Serves the file at a Unix socket beside it, or where the further options say. */
   static DiskProcess start(Path disk, Object... options) {
     Path log = disk.resolveSibling(disk.getFileName() + ".log");
-    var command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of("serve-disk", disk.toString()));
     if (options.length == 0) {
       command.addAll(List.of("--nbd", "unix:" + disk + ".sock"));

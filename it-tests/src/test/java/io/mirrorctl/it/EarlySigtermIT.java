@@ -32,7 +32,7 @@ class EarlySigtermIT {
   private int starts;
 
   private Background start(String... assemble) {
-    var command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of("node", "--name", "n", "--socket", socket().toString()));
     for (String array : assemble) {
       command.addAll(List.of("--assemble", array));

@@ -23,7 +23,7 @@ class HandedSocketIT {
       file.setLength(SIZE);
     }
     List<String> command = new ArrayList<>(List.of("nbdinfo", "--size", "--", "["));
-    command.addAll(NodeProcess.java("io.mirrorctl.cli.Main"));
+    command.addAll(Jvm.mirrorctl());
     command.addAll(List.of("serve-disk", disk.toString(), "]"));
 
     assertThat(Tool.of(command).run().out()).endsWith(SIZE + "\n");

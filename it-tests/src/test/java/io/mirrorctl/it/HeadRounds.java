@@ -31,6 +31,12 @@ final class HeadRounds {
     this.luns = luns;
   }
 
+  /** Each head gets into each of these troubles once. */
+  static void run(Path directory, HeadTrouble... troubles)
+      throws IOException, InterruptedException {
+    run(directory, 2 * troubles.length, List.of(troubles));
+  }
+
   /**
    * Each head gets into each of these troubles, if there are rounds enough, and some more.
    *

@@ -164,7 +164,7 @@ class KernelFixturesIT {
   }
 
   private static List<Object> commandLine(String command, List<Path> files) {
-    var line = new ArrayList<Object>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var line = new ArrayList<Object>(Jvm.mirrorctl());
     line.add(command);
     line.addAll(files);
     return line;

@@ -2,7 +2,6 @@ package io.mirrorctl.it;
 
 import java.io.IOException;
 import java.nio.file.Path;
-import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -15,6 +14,6 @@ class KilledHeadsIT {
 
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
-    HeadRounds.run(directory, 7, List.of(HeadTrouble.KILLED, HeadTrouble.STOPPED));
+    HeadRounds.run(directory, HeadTrouble.KILLED, HeadTrouble.STOPPED);
   }
 }

@@ -96,7 +96,7 @@ final class MemberFiles {
 
   /** The command with these arguments as a process of its own. */
   static Tool mirrorctl(Object... arguments) {
-    var command = new ArrayList<Object>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    var command = new ArrayList<Object>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));
     return Tool.of(command);
   }

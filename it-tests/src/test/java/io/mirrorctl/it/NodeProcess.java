@@ -52,7 +52,7 @@ public final class NodeProcess implements AutoCloseable {
   }
 
   private static List<String> nodeCommand(Object... arguments) {
-    var command = new ArrayList<>(java("io.mirrorctl.cli.Main", "nodes"));
+    var command = new ArrayList<>(Jvm.mirrorctl());
     command.add("node");
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;
@@ -61,39 +61,6 @@ public final class NodeProcess implements AutoCloseable {
   /** Starts another program that prints a ready line. */
   static NodeProcess ofCommand(Path log, List<String> command) {
     return new NodeProcess(command, log);
-  }
-
-  /** The command that runs a main class with this test's class path on this test's JDK. */
-  static List<String> java(String mainClass) {
-    return java(mainClass, "commands");
-  }
-
-  /**
-   * The same for processes of one kind, which share an archive of their classes: the first one that
-   * ends leaves it behind, and the others start in half the time.
-   */
-  private static List<String> java(String mainClass, String kind) {
-    // the test runner starts from a jar that only points at the class path
-    String classPath =
-        System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
-    if (!mainClass.startsWith(NodeProcess.class.getPackageName())) {
-      // an archive needs all classes to come from jars
-      classPath = classPath.replaceAll("[^:]*/test-classes/?(:|$)", "");
-    }
-    return List.of(
-        Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-        "--enable-native-access=ALL-UNNAMED",
-        "-XX:+ExitOnOutOfMemoryError",
-        "-XX:TieredStopAtLevel=1",
-        "-XX:+UseSerialGC",
-        "-XX:+AutoCreateSharedArchive",
-        "-XX:SharedArchiveFile=" + Path.of("target", kind + ".jsa").toAbsolutePath(),
-        "-Xlog:disable", // nothing about the archive in the logs that tests read
-        "-Xmx512m",
-        "-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"),
-        "-cp",
-        classPath,
-        mainClass);
   }
 
   private void start() {

@@ -94,7 +94,7 @@ class NodeProcessIT {
   }
 
   private NodeProcess fake(String name) {
-    var command = new ArrayList<>(NodeProcess.java(FakeNode.class.getName()));
+    var command = new ArrayList<>(Jvm.running(FakeNode.class));
     command.add(name);
     return NodeProcess.ofCommand(directory.resolve("node.log"), command);
   }

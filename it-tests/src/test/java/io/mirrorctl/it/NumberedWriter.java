@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import com.google.common.collect.Comparators;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -14,6 +15,9 @@ import java.util.concurrent.atomic.AtomicLongArray;
 /**
  * A client that writes blocks of its own part of an array over and over, each time with a higher
  * number, and knows which of them were acknowledged.
+ *
+ * <p>It slows down while nobody asks for its {@link #count}, as it would take the processors from
+ * what the test is waiting for. So ask just before a fault that is to meet many writes.
  */
 final class NumberedWriter implements AutoCloseable {
   static final int BLOCK = 4096;
@@ -23,6 +27,9 @@ final class NumberedWriter implements AutoCloseable {
   /** After each write, as tests beside this one need the processors too. */
   private static final Duration REST = Duration.ofMillis(2);
 
+  private static final Duration UNWATCHED_REST = Duration.ofMillis(40);
+  private static final int WATCHED_WRITES = 300;
+
   private final NbdDevice client;
   private final long start;
   private final Duration rest;
@@ -30,6 +37,7 @@ final class NumberedWriter implements AutoCloseable {
   private final AtomicLongArray acknowledged = new AtomicLongArray(BLOCKS);
   private final CompletableFuture<Optional<IOException>> ended;
   private volatile long count;
+  private volatile long watchedUntil = WATCHED_WRITES;
   private volatile boolean stopped;
 
   private NumberedWriter(NbdDevice client, long start, Duration rest) {
@@ -57,7 +65,7 @@ final class NumberedWriter implements AutoCloseable {
         write(client, start, block, number);
         acknowledged.set(block, number);
         count = number;
-        Thread.sleep(rest);
+        Thread.sleep(number < watchedUntil ? rest : Comparators.max(rest, UNWATCHED_REST));
       }
       return Optional.empty();
     } catch (IOException e) {
@@ -78,6 +86,7 @@ final class NumberedWriter implements AutoCloseable {
 
   /** How many writes were acknowledged. */
   long count() {
+    watchedUntil = count + WATCHED_WRITES;
     return count;
   }
 

@@ -121,7 +121,7 @@ class OperatingIT {
     Path programs = Files.createDirectory(directory.resolve("bin"));
     Path disks = Files.createDirectory(directory.resolve("disks"));
     Path mirrorctl = programs.resolve("mirrorctl");
-    String java = Joiner.on("' '").join(NodeProcess.java("io.mirrorctl.cli.Main"));
+    String java = Joiner.on("' '").join(Jvm.mirrorctl());
     Files.writeString(mirrorctl, "#!/bin/sh\nexec '%s' \"$@\"\n".formatted(java));
     Files.setPosixFilePermissions(mirrorctl, PosixFilePermissions.fromString("rwxr-xr-x"));
     String script =

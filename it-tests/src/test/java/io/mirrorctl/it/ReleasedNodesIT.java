@@ -62,7 +62,7 @@ class ReleasedNodesIT {
   }
 
   private static List<String> presentCommand(List<Object> arguments) {
-    List<String> command = new ArrayList<>(NodeProcess.java("io.mirrorctl.cli.Main"));
+    List<String> command = new ArrayList<>(Jvm.mirrorctl());
     arguments.forEach(argument -> command.add(argument.toString()));
     return command;
   }

@@ -58,6 +58,8 @@ final class ReleasedProgram {
     Files.write(names, files.stream().map(Path::toString).toList());
     Tool.of(
             Path.of(System.getProperty("java.home"), "bin", "javac"),
+            "-J-XX:TieredStopAtLevel=1",
+            "-J-XX:+UseSerialGC",
             "-nowarn",
             "-proc:none",
             "-d",
@@ -76,28 +78,17 @@ final class ReleasedProgram {
 
   /** What this release uses, without its own classes. */
   private static String libraries() {
-    String all =
-        System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
     return String.join(
         File.pathSeparator,
-        Arrays.stream(all.split(File.pathSeparator))
+        Arrays.stream(Jvm.classPath().split(File.pathSeparator))
             .filter(entry -> !Path.of(entry).startsWith(CHECKOUT))
             .toList());
   }
 
   /** The command that runs it. */
   List<String> command(Object... arguments) {
-    List<String> command =
-        new ArrayList<>(
-            List.of(
-                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-                "--enable-native-access=ALL-UNNAMED",
-                "-XX:TieredStopAtLevel=1",
-                "-Xmx512m",
-                "-Dmirrorctl.log=warn",
-                "-cp",
-                directory.resolve("classes") + File.pathSeparator + libraries(),
-                "io.mirrorctl.cli.Main"));
+    String classPath = directory.resolve("classes") + File.pathSeparator + libraries();
+    var command = new ArrayList<>(Jvm.java("-cp", classPath, "io.mirrorctl.cli.Main"));
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;
   }

@@ -52,7 +52,7 @@ class WithoutAioIT {
           io_getevents=EPERM                                   | io_getevents: Operation not permitted
           """)
   void requestsGoByThreadsAndOperatorsHearWhy(String refused, String why) throws Exception {
-    List<String> program = new ArrayList<>(NodeProcess.java(RefusedCalls.class.getName()));
+    List<String> program = new ArrayList<>(Jvm.running(RefusedCalls.class));
     program.addAll(List.of(refused, "io.mirrorctl.cli.Main"));
     List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     List<NumberedWriter> writers = new ArrayList<>();

@@ -1,0 +1,57 @@
+package io.mirrorctl.it;
+
+import com.google.common.base.Supplier;
+import com.google.common.base.Suppliers;
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.cli.Main;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Path;
+import java.util.List;
+
+/** Commands that start this test's Java, with options for processes that live for seconds. */
+final class Jvm {
+  /** The launcher's build: with its archive of classes, a process starts in half the time. */
+  private static final Supplier<Path> BUILD = Suppliers.memoize(Jvm::build);
+
+  private Jvm() {}
+
+  /** Runs {@code mirrorctl}, and needs no shell for it as {@link Launched} does. */
+  static List<String> mirrorctl() {
+    return java(
+        "-XX:SharedArchiveFile=" + BUILD.get().resolve("mirrorctl.jsa"),
+        "-cp",
+        BUILD.get().resolve("mirror-cli.jar").toString(),
+        Main.class.getName());
+  }
+
+  /** Runs a class of the tests. */
+  static List<String> running(Class<?> main) {
+    return java("-cp", classPath(), main.getName());
+  }
+
+  static List<String> java(String... arguments) {
+    return ImmutableList.<String>builder()
+        .add(Path.of(System.getProperty("java.home"), "bin", "java").toString())
+        .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
+        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+        .add("-Xlog:disable") // nothing about the archive in the logs that tests read
+        .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
+        .add(arguments)
+        .build();
+  }
+
+  /** Of this test, whose runner starts from a jar that only points at it. */
+  static String classPath() {
+    return System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
+  }
+
+  private static Path build() {
+    Launched.of("--version").environment("JAVA_HOME", System.getProperty("java.home")).run();
+    try {
+      return Path.of("../mirror-cli/target/run/current").toRealPath();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+}
