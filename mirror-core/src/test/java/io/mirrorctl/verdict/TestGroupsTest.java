@@ -1,5 +1,6 @@
 package io.mirrorctl.verdict;
 
+import static com.google.common.collect.MoreCollectors.onlyElement;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.Sets;
@@ -43,16 +44,40 @@ class TestGroupsTest {
     }
   }
 
+  /** What each build runs, and what the proof does. */
+  private static List<TagExpression> groups() throws IOException {
+    return GROUPS
+        .matcher(read("pom.xml"))
+        .results()
+        .map(found -> found.group(1).replace("&amp;", "&"))
+        .map(text -> TagExpression.parseFrom(text).tagExpressionOrThrow(IllegalStateException::new))
+        .toList();
+  }
+
+  @Test
+  void theTableNamesTheTagsThatEachCommandRuns() throws IOException {
+    List<String> commands = List.of("mvn verify", "mvn verify -Pproof");
+    for (int i = 0; i < commands.size(); i++) {
+      String start = "| `%s` |".formatted(commands.get(i));
+      String row =
+          read("CONTRIBUTING.md")
+              .lines()
+              .filter(line -> line.startsWith(start))
+              .collect(onlyElement());
+      TagExpression group = groups().get(i);
+      assertThat(row.contains("no tag")).as(row).isEqualTo(group.evaluate(List.of()));
+      for (String tag : Sets.difference(TAGS, Set.of(FailedTest.SAFETY))) {
+        assertThat(row.contains("`" + tag + "`"))
+            .as("%s in %s", tag, row)
+            .isEqualTo(group.evaluate(List.of(TestTag.create(tag))));
+      }
+    }
+    assertThat(read(".ci/long")).contains("-Dtest.groups=nightly");
+  }
+
   @Test
   void eachBuildAndTheProofTogetherRunAllButTheLongForms() throws IOException {
-    List<TagExpression> groups =
-        GROUPS
-            .matcher(read("pom.xml"))
-            .results()
-            .map(found -> found.group(1).replace("&amp;", "&"))
-            .map(text ->
-                TagExpression.parseFrom(text).tagExpressionOrThrow(IllegalStateException::new))
-            .toList();
+    List<TagExpression> groups = groups();
 
     assertThat(groups).hasSize(2);
     for (Set<String> tags : Sets.powerSet(TAGS)) {
