@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 import java.io.InterruptedIOException;

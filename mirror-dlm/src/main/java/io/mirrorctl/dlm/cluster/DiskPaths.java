@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.Probes.Reach;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
 import java.io.IOException;

@@ -9,6 +9,7 @@ import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.Bits256;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.ClusterMessage.BitmapResize;
+import io.mirrorctl.dlm.message.ClusterMessage.DiskName;
 import io.mirrorctl.dlm.message.ClusterMessage.Hold;
 import io.mirrorctl.dlm.message.ClusterMessage.MetadataUpdated;
 import io.mirrorctl.dlm.message.ClusterMessage.Resume;
@@ -17,8 +18,14 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
 import io.mirrorctl.dlm.message.Envelope;
 import io.mirrorctl.dlm.message.MemberReport;
 import io.mirrorctl.dlm.message.MessageListener;
+import io.mirrorctl.dlm.message.ResyncWindows;
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
@@ -271,5 +278,55 @@ final class Inbox implements MessageListener {
 
   static Set<Integer> set(Bits256 numbers) {
     return numbers.stream().boxed().collect(Collectors.toSet());
+  }
+
+  /** A name that comes in several messages. By one thread at a time. */
+  private static final class DiskNameParts {
+    private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
+
+    void add(DiskName part) {
+      if (part.part() == 0) {
+        bytes.reset(); // of one whose sender died
+      }
+      bytes.writeBytes(part.text().toArray());
+    }
+
+    /** The name, to be used once. */
+    String take() {
+      String name = bytes.toString(StandardCharsets.UTF_8);
+      bytes.reset();
+      return name;
+    }
+  }
+
+  /**
+   * Where other nodes copy, by their messages. A message has a mask of the window announced last
+   * only: an earlier window keeps the mask it was announced with. For a node that joined later and
+   * missed that mask, the whole window counts.
+   *
+   * <p>Threading: one thread at a time.
+   */
+  static final class PeerWindows {
+    /** By slot: the parts of each window. */
+    private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
+
+    /** The node of this slot has announced these windows; returns exactly where it copies. */
+    List<SectorRange> told(int slot, ResyncWindows windows) {
+      Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());
+      Map<SectorRange, List<SectorRange>> now = new HashMap<>();
+      for (SectorRange window : windows.ranges()) {
+        now.put(window, before.getOrDefault(window, List.of(window)));
+      }
+      now.put(windows.ranges().getLast(), windows.lastParts());
+      known.put(slot, now);
+      List<SectorRange> parts = new ArrayList<>();
+      now.values().forEach(parts::addAll);
+      return parts;
+    }
+
+    /** The node of this slot copies nothing, or the slot is nobody's. */
+    void forget(int slot) {
+      known.remove(slot);
+    }
   }
 }

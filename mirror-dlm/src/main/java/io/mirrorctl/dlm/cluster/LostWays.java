@@ -7,8 +7,8 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.member.Abilities;
 import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.Cut;
 import io.mirrorctl.dlm.message.Delivery;
@@ -129,7 +129,7 @@ final class LostWays {
   /** A node halts if it has to repeat a message of a dead sender that it cannot read. */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
-      if (!Await.done(Abilities.knowsCut(store, other), "reading the entry of " + other)) {
+      if (!Await.done(Roll.knowsCut(store, other), "reading the entry of " + other)) {
         return false;
       }
     }

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.cluster;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.Probes.Reach;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
@@ -209,5 +210,17 @@ final class PathLooks {
         alone.unlock();
       }
     }
+  }
+
+  /** Which nodes may be able to do what has failed on this node. */
+  enum Outlook {
+    /** Nobody: the disks have answered, and refuse it. */
+    NOBODY,
+    /** Any node, when the disks are back: none of those with all data is reached now. */
+    LATER,
+    /** This node or another: the paths were lost for a moment, or it could not be found out. */
+    AGAIN,
+    /** Another node, which goes on with the array; this one does not. */
+    ELSEWHERE
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import java.time.Instant;

@@ -1,8 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -38,8 +40,7 @@ final class Runs {
     eachLock(steps, KeptGrant::leave);
     member.onLoop(() -> {
       eachLock(steps, KeptGrant::arrived);
-      Optional<RuntimeException> wrong =
-          member.over().isEmpty() ? StepCheck.wrong(steps, member) : Optional.empty();
+      Optional<RuntimeException> wrong = member.over().isEmpty() ? wrong(steps) : Optional.empty();
       if (wrong.isPresent()) {
         outcome.completeExceptionally(wrong.get());
         return;
@@ -116,5 +117,50 @@ final class Runs {
   /** Ends all at once. */
   void end(LockOutcome with) {
     List.copyOf(runs).forEach(run -> run.end(with));
+  }
+
+  /** The first thing that is wrong with the steps. */
+  private Optional<RuntimeException> wrong(List<Step> steps) {
+    Map<Lock, Optional<LockMode>> held = new HashMap<>();
+    for (Step step : steps) {
+      Optional<LockMode> before = held.getOrDefault(step.lock(), held(step.lock()));
+      Optional<RuntimeException> wrong = wrong(step, before);
+      if (wrong.isPresent()) {
+        return wrong;
+      }
+      held.put(step.lock(), Optional.of(step.request().mode()));
+    }
+    return steps.isEmpty()
+        ? Optional.of(new IllegalArgumentException("a run has at least one step"))
+        : Optional.empty();
+  }
+
+  private static Optional<LockMode> held(Lock lock) {
+    return lock instanceof HeldLock ours ? ours.mode() : lock.granted();
+  }
+
+  private Optional<RuntimeException> wrong(Step step, Optional<LockMode> before) {
+    String resource = step.lock().resource();
+    if (!(step.lock() instanceof HeldLock lock) || !lock.isOf(member)) {
+      return Optional.of(
+          new IllegalArgumentException(
+              "lock %s is not of lockspace %s".formatted(resource, member.name())));
+    }
+    if (lock.isClosed()) {
+      return Optional.of(new IllegalStateException("lock %s was unlocked".formatted(resource)));
+    }
+    if (lock.isBusy()) {
+      return Optional.of(
+          new IllegalStateException("lock %s has a request under way".formatted(resource)));
+    }
+    LockMode mode = step.request().mode();
+    if (step.request().value().isPresent()
+        && before.filter(from -> GrantQueue.writes(from, mode)).isEmpty()) {
+      return Optional.of(
+          new IllegalArgumentException(
+              "lock %s: from %s to %s no value block is written"
+                  .formatted(resource, before.map(LockMode::name).orElse("none"), mode)));
+    }
+    return Optional.empty();
   }
 }

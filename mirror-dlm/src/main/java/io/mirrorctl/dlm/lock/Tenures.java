@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import java.util.ArrayList;

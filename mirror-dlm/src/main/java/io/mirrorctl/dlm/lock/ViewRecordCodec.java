@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.ViewRecord.Event;
 import io.mirrorctl.dlm.lock.ViewRecord.Kind;
 import io.mirrorctl.dlm.store.Bytes;

@@ -167,7 +167,7 @@ final class Peers {
     }
   }
 
-  private static Optional<MemberRecord> record(String path, Entry entry) {
+  static Optional<MemberRecord> record(String path, Entry entry) {
     try {
       return Optional.of(MemberRecord.decode(path, entry.data()));
     } catch (UnreadableRecordException _) {

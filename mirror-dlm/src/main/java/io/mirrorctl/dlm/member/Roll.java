@@ -45,6 +45,15 @@ public record Roll(Set<Integer> nodes, Set<Integer> unaware, Optional<Op> unchan
         });
   }
 
+  /** Whether the member's release can read the message Cut. False if it has no readable entry. */
+  public static CompletableFuture<Boolean> knowsCut(Store store, Incarnation member) {
+    String path = MembershipZnodes.node(member);
+    return store
+        .read(path)
+        .thenApply(entry ->
+            entry.flatMap(e -> Peers.record(path, e)).filter(MemberRecord::knowsCut).isPresent());
+  }
+
   private static Roll of(List<Incarnation> members, Set<String> below, Op unchanged) {
     return new Roll(
         members.stream().map(Incarnation::node).collect(Collectors.toSet()),

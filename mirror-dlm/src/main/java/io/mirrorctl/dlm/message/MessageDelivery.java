@@ -8,6 +8,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Abort;
 import io.mirrorctl.dlm.message.ClusterMessage.Fact;
 import io.mirrorctl.dlm.message.ClusterMessage.Hold;
 import io.mirrorctl.dlm.message.ClusterMessage.Proposal;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.List;
 import java.util.Map;

@@ -5,6 +5,7 @@ import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayDeque;
 import java.util.ArrayList;

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**

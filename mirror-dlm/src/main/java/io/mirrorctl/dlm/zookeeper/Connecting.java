@@ -129,7 +129,7 @@ final class Connecting {
               .formatted(
                   servers(),
                   root.path(),
-                  e instanceof KeeperException refusal ? Refusals.words(refusal) : e.getMessage()),
+                  e instanceof KeeperException refusal ? Diagnosis.words(refusal) : e.getMessage()),
           e);
     }
   }

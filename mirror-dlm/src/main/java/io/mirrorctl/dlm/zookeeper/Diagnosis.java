@@ -21,6 +21,7 @@ import java.util.stream.Stream;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
+import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.client.ZKClientConfig;
 import org.apache.zookeeper.common.ClientX509Util;
 import org.apache.zookeeper.common.SSLContextAndOptions;
@@ -261,6 +262,12 @@ final class Diagnosis {
     return options.tls().isPresent()
         ? ""
         : " (does this port want TLS? If so, use --zookeeper-tls-ca)";
+  }
+
+  /** The servers' own reason for a refusal, with the znode if one is known. */
+  static String words(KeeperException refusal) {
+    return "ZooKeeper says \"%s\""
+        .formatted(refusal.getMessage().replace("KeeperErrorCode = ", ""));
   }
 
   /** What went wrong first. */

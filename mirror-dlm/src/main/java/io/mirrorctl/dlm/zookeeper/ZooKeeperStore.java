@@ -317,7 +317,7 @@ public final class ZooKeeperStore implements Store {
           case null -> end(Kind.OTHER, "failed with code " + code, null);
           default -> {
             KeeperException cause = KeeperException.create(Code.get(code));
-            end(Kind.OTHER, "failed: " + Refusals.words(cause), cause);
+            end(Kind.OTHER, "failed: " + Diagnosis.words(cause), cause);
           }
         }
       });

@@ -15,6 +15,7 @@ import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;

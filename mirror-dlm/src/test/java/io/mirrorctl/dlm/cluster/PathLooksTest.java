@@ -7,6 +7,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.time.Duration;

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.dlm.cluster.Inbox.PeerWindows;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.util.List;
 import org.junit.jupiter.api.Test;

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
 import java.util.HashSet;

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
 /** What a stored lock record says, for tests of other packages. */

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;

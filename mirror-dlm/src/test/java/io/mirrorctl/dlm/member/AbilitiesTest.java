@@ -49,8 +49,8 @@ class AbilitiesTest {
     Incarnation current = member(1, "parameter mirrorctl.cut yes\n");
     Incarnation released = member(2, "");
 
-    assertThat(done(Abilities.knowsCut(store, current))).isTrue();
-    assertThat(done(Abilities.knowsCut(store, released))).isFalse();
-    assertThat(done(Abilities.knowsCut(store, new Incarnation(3, 7)))).isFalse();
+    assertThat(done(Roll.knowsCut(store, current))).isTrue();
+    assertThat(done(Roll.knowsCut(store, released))).isFalse();
+    assertThat(done(Roll.knowsCut(store, new Incarnation(3, 7)))).isFalse();
   }
 }

@@ -21,6 +21,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncStart;
 import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.HashSet;
 import java.util.LinkedHashMap;

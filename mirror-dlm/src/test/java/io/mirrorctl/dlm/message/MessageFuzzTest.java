@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Arrays;
 import java.util.stream.Stream;
