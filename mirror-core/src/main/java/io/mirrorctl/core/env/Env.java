@@ -119,6 +119,11 @@ public record Env(
         start, every.toNanos(), every.toNanos(), TimeUnit.NANOSECONDS);
   }
 
+  /** Runs a task on {@link #timer} after this time, unless what is returned is cancelled. */
+  public Future<?> after(Duration delay, Runnable task) {
+    return timer.schedule(task, delay.toNanos(), TimeUnit.NANOSECONDS);
+  }
+
   /** A UUID of 128 bits by chance. */
   public UUID randomUuid() {
     return new UUID(random.nextLong(), random.nextLong());
@@ -132,7 +137,7 @@ public record Env(
   /** Waits, unless interrupted. */
   public void sleep(Duration time) throws InterruptedException {
     var over = new CountDownLatch(1);
-    Future<?> end = timer.schedule(over::countDown, time.toNanos(), TimeUnit.NANOSECONDS);
+    Future<?> end = after(time, over::countDown);
     try {
       over.await();
     } finally {

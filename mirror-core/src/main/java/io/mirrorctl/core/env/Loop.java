@@ -31,6 +31,15 @@ public interface Loop extends Executor, AutoCloseable {
   /** Whether the caller is a task of this loop. */
   boolean isCurrent();
 
+  /** Runs the task here and now if this is the loop, else as soon as the loop comes to it. */
+  default void hop(Runnable task) {
+    if (isCurrent()) {
+      task.run();
+    } else {
+      execute(task);
+    }
+  }
+
   @Override
   void close();
 

@@ -50,7 +50,7 @@ public final class BitmapHeaderCodec {
     if (b.remaining() < BYTES) {
       return corrupt("length", BYTES + " bytes", b.remaining() + ", then the device ends");
     }
-    if (isZero(b, 0, BYTES)) {
+    if (PlainLook.isZero(b.slice(0, BYTES))) {
       return new BitmapHeaderRead.Absent();
     }
     if (b.getInt(AT_MAGIC) != MAGIC) {
@@ -113,7 +113,7 @@ public final class BitmapHeaderCodec {
     if ((h.state() & ~(BitmapHeader.STATE_STALE | BitmapHeader.STATE_WRITE_ERROR)) != 0) {
       return Optional.of("state 0x%x has bits that are unknown".formatted(h.state()));
     }
-    if (!isZero(b, AT_PAD, BYTES)) {
+    if (!PlainLook.isZero(b.slice(AT_PAD, BYTES - AT_PAD))) {
       return Optional.of("its padding is not zero: written by something newer than this program");
     }
     BitmapGeometry geometry = h.geometry();
@@ -122,15 +122,6 @@ public final class BitmapHeaderCodec {
 
   private static BitmapHeaderRead corrupt(String field, String expected, String found) {
     return new BitmapHeaderRead.Corrupt(field, expected, found);
-  }
-
-  private static boolean isZero(ByteBuffer b, int from, int to) {
-    for (int i = from; i < to; i += Long.BYTES) {
-      if (b.getLong(i) != 0) {
-        return false;
-      }
-    }
-    return true;
   }
 
   /** A lockless bitmap records the chunk size in sectors. */

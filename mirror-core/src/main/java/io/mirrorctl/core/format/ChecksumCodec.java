@@ -1,7 +1,6 @@
 package io.mirrorctl.core.format;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
-import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import com.google.common.primitives.ImmutableIntArray;
 import java.nio.ByteBuffer;
@@ -9,7 +8,6 @@ import java.nio.ByteOrder;
 import java.util.BitSet;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.zip.CRC32C;
 
 /**
  * The blocks of a {@link ChecksumArea} as bytes: docs/reference/formats.md. Each says what it is
@@ -18,14 +16,9 @@ import java.util.zip.CRC32C;
  * <p>Each buffer holds its block from its position on; positions do not move.
  */
 public final class ChecksumCodec {
-  private static final byte[] LABEL = "MirrorSumsLabel\n".getBytes(US_ASCII);
-  private static final byte[] MARKS = "MirrorSumsMarks\n".getBytes(US_ASCII);
-  private static final byte[] PAGE = "MirrorSumsValue\n".getBytes(US_ASCII);
-  private static final int VERSION = 1;
-
-  private static final int AT_VERSION = 16;
-  private static final int AT_CHECKSUM = 20;
-  private static final int AT_ARRAY = 24;
+  private static final BlockHeader LABEL = new BlockHeader("MirrorSumsLabel\n");
+  private static final BlockHeader MARKS = new BlockHeader("MirrorSumsMarks\n");
+  private static final BlockHeader PAGE = new BlockHeader("MirrorSumsValue\n");
 
   private static final int AT_SIZE = 40;
   private static final int AT_SLOTS = 48;
@@ -64,12 +57,12 @@ public final class ChecksumCodec {
   }
 
   public static void encodeLabel(ByteBuffer into, UUID array, Label label) {
-    ByteBuffer b = begin(into, LABEL, array);
+    ByteBuffer b = LABEL.begin(into, BLOCK_BYTES, array);
     b.putLong(AT_SIZE, label.area().arrayBytes());
     b.putInt(AT_SLOTS, label.area().slots());
     b.putInt(AT_VALUES, label.area().valuesPerPage());
     b.putInt(AT_FLAGS, label.verifiesAll() ? VERIFIES_ALL : 0);
-    b.putInt(AT_CHECKSUM, checksum(b));
+    BlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /**
@@ -93,11 +86,11 @@ public final class ChecksumCodec {
    * @param marks bit 0 is that of the first page of this block
    */
   public static void encodeMarks(ByteBuffer into, UUID array, int slot, int index, BitSet marks) {
-    ByteBuffer b = begin(into, MARKS, array);
+    ByteBuffer b = MARKS.begin(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_SLOT, slot);
     b.put(AT_CONTENT, marks.toByteArray());
-    b.putInt(AT_CHECKSUM, checksum(b));
+    BlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /** The marks in a block; empty if it is not this block of this slot. */
@@ -108,11 +101,11 @@ public final class ChecksumCodec {
   }
 
   public static void encodePage(ByteBuffer into, UUID array, int index, Page page) {
-    ByteBuffer b = begin(into, PAGE, array);
+    ByteBuffer b = PAGE.begin(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_NUMBER, page.number());
     b.position(AT_CONTENT).asIntBuffer().put(page.values().toArray());
-    b.putInt(AT_CHECKSUM, checksum(b));
+    BlockHeader.seal(b, BLOCK_BYTES);
   }
 
   /** The page in a block; empty if it is not the page with this index. */
@@ -126,34 +119,10 @@ public final class ChecksumCodec {
         });
   }
 
-  private static ByteBuffer begin(ByteBuffer into, byte[] magic, UUID array) {
-    ByteBuffer b = into.slice(into.position(), BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    b.put(0, new byte[BLOCK_BYTES]);
-    b.put(0, magic);
-    b.putInt(AT_VERSION, VERSION);
-    MdUuid.put(b, AT_ARRAY, array);
-    return b;
-  }
-
-  private static Optional<ByteBuffer> valid(ByteBuffer block, byte[] magic, UUID array) {
-    if (block.remaining() < BLOCK_BYTES) {
-      return Optional.empty();
-    }
-    ByteBuffer b = block.slice(block.position(), BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    boolean isValid =
-        b.slice(0, magic.length).equals(ByteBuffer.wrap(magic))
-            && b.getInt(AT_VERSION) == VERSION
-            && b.getInt(AT_CHECKSUM) == checksum(b)
-            && MdUuid.at(b, AT_ARRAY).equals(array);
-    return isValid ? Optional.of(b) : Optional.empty();
-  }
-
-  /** CRC-32C of the block, the bytes of the checksum taken as zero. */
-  private static int checksum(ByteBuffer b) {
-    var crc = new CRC32C();
-    crc.update(b.slice(0, AT_CHECKSUM));
-    crc.update(new byte[Integer.BYTES]);
-    crc.update(b.slice(AT_CHECKSUM + Integer.BYTES, BLOCK_BYTES - AT_CHECKSUM - Integer.BYTES));
-    return (int) crc.getValue();
+  private static Optional<ByteBuffer> valid(ByteBuffer block, BlockHeader kind, UUID array) {
+    ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
+    return kind.isValid(b, BLOCK_BYTES, array)
+        ? Optional.of(b.limit(BLOCK_BYTES))
+        : Optional.empty();
   }
 }

@@ -1,10 +1,13 @@
 package io.mirrorctl.core.format;
 
+import static io.mirrorctl.core.format.BlockHeader.AT_ARRAY;
+import static io.mirrorctl.core.format.BlockHeader.AT_CHECKSUM;
+import static io.mirrorctl.core.format.BlockHeader.AT_VERSION;
+import static io.mirrorctl.core.format.BlockHeader.VERSION;
+
 import io.mirrorctl.core.format.ClaimBlock.State;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
-import java.nio.charset.StandardCharsets;
-import java.util.zip.CRC32C;
 
 /**
  * A claim block as bytes: docs/reference/formats.md. All content lies in the first 512 bytes, which
@@ -14,12 +17,8 @@ public final class ClaimCodec {
   /** The size of the content; the rest of the block is zero. */
   public static final int BYTES = 512;
 
-  private static final byte[] MAGIC = "mirrorctl claim\n".getBytes(StandardCharsets.US_ASCII);
-  private static final int VERSION = 1;
+  private static final BlockHeader HEADER = new BlockHeader("mirrorctl claim\n");
 
-  static final int AT_VERSION = 16;
-  static final int AT_CHECKSUM = 20;
-  static final int AT_ARRAY = 24;
   static final int AT_ENSEMBLE = 40;
   static final int AT_INCARNATION = 56;
   static final int AT_EPOCH = 64;
@@ -49,12 +48,10 @@ public final class ClaimCodec {
       return new ClaimRead.Absent();
     }
     ByteBuffer b = bytes.slice(bytes.position(), BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    for (int i = 0; i < MAGIC.length; i++) {
-      if (b.get(i) != MAGIC[i]) {
-        return new ClaimRead.Absent();
-      }
+    if (!HEADER.begins(b)) {
+      return new ClaimRead.Absent();
     }
-    int checksum = checksum(b);
+    int checksum = BlockHeader.checksum(b, BYTES);
     if (b.getInt(AT_VERSION) != VERSION) {
       return new ClaimRead.Unsupported(b.getInt(AT_VERSION), checksum);
     }
@@ -97,13 +94,7 @@ public final class ClaimCodec {
 
   /** Fills the buffer from its position to its limit, at least {@link #BYTES}, with a block. */
   public static void encodeInto(ByteBuffer into, ClaimBlock block) {
-    ByteBuffer b = into.slice().order(ByteOrder.LITTLE_ENDIAN);
-    for (int i = 0; i < b.remaining(); i++) {
-      b.put(i, (byte) 0);
-    }
-    b.put(0, MAGIC);
-    b.putInt(AT_VERSION, VERSION);
-    MdUuid.put(b, AT_ARRAY, block.array());
+    ByteBuffer b = HEADER.begin(into, into.remaining(), block.array());
     MdUuid.put(b, AT_ENSEMBLE, block.owner().ensemble());
     b.putLong(AT_INCARNATION, block.owner().incarnation());
     b.putLong(AT_EPOCH, block.epoch());
@@ -114,7 +105,7 @@ public final class ClaimCodec {
     b.putInt(AT_INTERVAL, block.intervalMillis());
     FixedText.put(b, AT_CLUSTER, CLUSTER_BYTES, fitting(block.owner().cluster(), CLUSTER_BYTES));
     FixedText.put(b, AT_NODE, NODE_BYTES, fitting(block.owner().node(), NODE_BYTES));
-    b.putInt(AT_CHECKSUM, checksum(b.slice(0, BYTES)));
+    BlockHeader.seal(b, BYTES);
   }
 
   /** As much of a name as fits. */
@@ -124,15 +115,6 @@ public final class ClaimCodec {
       length = name.offsetByCodePoints(length, -1);
     }
     return name.substring(0, length);
-  }
-
-  /** CRC-32C of the bytes, those of the checksum taken as zero. */
-  private static int checksum(ByteBuffer b) {
-    var crc = new CRC32C();
-    crc.update(b.slice(0, AT_CHECKSUM));
-    crc.update(new byte[Integer.BYTES]);
-    crc.update(b.slice(AT_CHECKSUM + Integer.BYTES, BYTES - AT_CHECKSUM - Integer.BYTES));
-    return (int) crc.getValue();
   }
 
   private static ClaimRead corrupt(String field, String expected, String found) {

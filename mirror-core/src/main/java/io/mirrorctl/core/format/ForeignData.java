@@ -80,7 +80,7 @@ public final class ForeignData {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
     int from = bootCode(reader);
     int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
-    if (!PlainLook.isFilledWith((byte) 0, reader.read(from, length))) {
+    if (!PlainLook.isZero(reader.read(from, length))) {
       return false; // somebody wrote there since, or never left it
     }
     ByteBuffer bitmap = reader.read(start + SuperblockCodec.BLOCK_BYTES, SectorRange.SECTOR_BYTES);
@@ -90,7 +90,7 @@ public final class ForeignData {
     for (long sector : MemberLayout.logsWithoutBitmap()) {
       long log = sector * SectorRange.SECTOR_BYTES;
       ByteBuffer around = reader.read(log - SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
-      if (PlainLook.isFilledWith((byte) 0, around)
+      if (PlainLook.isZero(around)
           && PlainLook.isFilledWith((byte) 0xFF, reader.read(log, SuperblockCodec.BLOCK_BYTES))) {
         return true;
       }

@@ -96,7 +96,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
   /** Whether there is nothing but zeroes, as on most members. */
   boolean isBlank(AlignedReader reader) throws IOException {
     for (SectorRange range : steps()) {
-      if (!isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
+      if (!PlainLook.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
         return false;
       }
     }
@@ -109,7 +109,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     try {
       for (SectorRange range : steps()) {
         ByteBuffer bytes = reader.read(range.startBytes(), (int) range.lengthBytes());
-        if (!isZero(bytes)) {
+        if (!PlainLook.isZero(bytes)) {
           sketch.add(range.startBytes(), bytes);
         }
       }
@@ -124,7 +124,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.pastBadSectors(device);
     for (SectorRange range : steps()) {
-      if (!isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
+      if (!PlainLook.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
         SuperblockErasure.erase(device, range);
       }
     }
@@ -138,9 +138,5 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
       }
     }
     return steps.build();
-  }
-
-  private static boolean isZero(ByteBuffer bytes) {
-    return PlainLook.isFilledWith((byte) 0, bytes);
   }
 }

@@ -40,7 +40,7 @@ final class MbrPartitions {
   private void addPrimary() throws IOException {
     ByteBuffer table = PartitionTables.mbr(reader);
     for (int i = 0; i < PartitionTables.MBR_ENTRIES; i++) {
-      int type = type(table, i);
+      int type = PartitionTables.type(table, i);
       if (EXTENDED.contains(type)) {
         addLogical(start(table, i));
       } else if (type != PartitionTables.PROTECTIVE) {
@@ -58,7 +58,7 @@ final class MbrPartitions {
         return;
       }
       add(table, 0, at);
-      at = EXTENDED.contains(type(table, 1)) ? extended + start(table, 1) : 0;
+      at = EXTENDED.contains(PartitionTables.type(table, 1)) ? extended + start(table, 1) : 0;
     }
   }
 
@@ -67,7 +67,7 @@ final class MbrPartitions {
     long length =
         Integer.toUnsignedLong(table.getInt(PartitionTables.entry(entry) + LENGTH)) * blockSectors;
     long end = Math.min(start + length, reader.deviceSectors());
-    if (type(table, entry) != 0 && start < end) {
+    if (PartitionTables.type(table, entry) != 0 && start < end) {
       found.add(new SectorRange(start, end));
     }
   }
@@ -75,9 +75,5 @@ final class MbrPartitions {
   private long start(ByteBuffer table, int entry) {
     return Integer.toUnsignedLong(table.getInt(PartitionTables.entry(entry) + START))
         * blockSectors;
-  }
-
-  private static int type(ByteBuffer table, int entry) {
-    return PartitionTables.type(table, entry);
   }
 }

@@ -50,10 +50,9 @@ public final class MdUuid {
 
   /** The 16 bytes as they stand on disk. */
   public static byte[] toBytes(UUID uuid) {
-    return ByteBuffer.allocate(16)
-        .putLong(uuid.getMostSignificantBits())
-        .putLong(uuid.getLeastSignificantBits())
-        .array();
+    ByteBuffer bytes = ByteBuffer.allocate(16);
+    put(bytes, 0, uuid);
+    return bytes.array();
   }
 
   /** The UUID of 16 bytes from disk. */

@@ -10,11 +10,9 @@ import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.zip.CRC32C;
 
 /**
  * Where a member has room for a note of the array's user: docs/reference/formats.md. Two places lie
@@ -36,11 +34,7 @@ public record NoteArea(long startSector) {
   /** The place depends on the data alone: it stays when the number of slots changes. */
   private static final int MOST_CLAIMS = 64;
 
-  private static final byte[] MAGIC = "mirrorctl note.\n".getBytes(UTF_8);
-  private static final int VERSION = 1;
-  private static final int AT_VERSION = 16;
-  private static final int AT_CHECKSUM = 20;
-  private static final int AT_ARRAY = 24;
+  private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
   private static final int AT_NUMBER = 40;
   private static final int AT_LENGTH = 48;
 
@@ -105,15 +99,11 @@ public record NoteArea(long startSector) {
     int length = Math.ceilDiv(HEADER_BYTES + text.length, BLOCK_BYTES) * BLOCK_BYTES;
     ByteBuffer bytes = AlignedBuffers.shared().acquire(length);
     try {
-      ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);
-      b.put(new byte[length]).clear();
-      b.put(0, MAGIC);
-      b.putInt(AT_VERSION, VERSION);
-      MdUuid.put(b, AT_ARRAY, array);
+      ByteBuffer b = HEADER.begin(bytes, length, array);
       b.putLong(AT_NUMBER, note.number());
       b.putInt(AT_LENGTH, text.length);
       b.put(HEADER_BYTES, text);
-      b.putInt(AT_CHECKSUM, checksum(b, text.length));
+      BlockHeader.seal(b, HEADER_BYTES + text.length);
       device.write(offsetBytes(note.number()), bytes, WriteOption.ONLY_DURABLE);
     } finally {
       AlignedBuffers.shared().release(bytes);
@@ -126,29 +116,12 @@ public record NoteArea(long startSector) {
       return Optional.empty();
     }
     ByteBuffer b = place.slice().order(ByteOrder.LITTLE_ENDIAN);
-    byte[] magic = new byte[MAGIC.length];
-    b.get(0, magic);
     int length = b.getInt(AT_LENGTH);
-    if (!Arrays.equals(magic, MAGIC)
-        || b.getInt(AT_VERSION) != VERSION
-        || length < 0
-        || length > MOST_BYTES
-        || b.getInt(AT_CHECKSUM) != checksum(b, length)
-        || !MdUuid.at(b, AT_ARRAY).equals(array)) {
+    if (length < 0 || length > MOST_BYTES || !HEADER.isValid(b, HEADER_BYTES + length, array)) {
       return Optional.empty();
     }
     byte[] text = new byte[length];
     b.get(HEADER_BYTES, text);
     return Optional.of(new Note(b.getLong(AT_NUMBER), new String(text, UTF_8)));
-  }
-
-  /** CRC-32C of header and text, the bytes of the checksum taken as zero. */
-  private static int checksum(ByteBuffer b, int length) {
-    var crc = new CRC32C();
-    crc.update(b.slice(0, AT_CHECKSUM));
-    crc.update(new byte[Integer.BYTES]);
-    int from = AT_CHECKSUM + Integer.BYTES;
-    crc.update(b.slice(from, HEADER_BYTES - from + length));
-    return (int) crc.getValue();
   }
 }

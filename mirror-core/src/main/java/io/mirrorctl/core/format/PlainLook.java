@@ -114,4 +114,8 @@ final class PlainLook {
         || (bytes.get(bytes.position()) == value
             && bytes.slice(bytes.position(), last).equals(bytes.slice(bytes.position() + 1, last)));
   }
+
+  static boolean isZero(ByteBuffer bytes) {
+    return isFilledWith((byte) 0, bytes);
+  }
 }

@@ -3,10 +3,8 @@ package io.mirrorctl.core.format;
 import com.google.common.hash.HashCode;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
-import java.nio.charset.StandardCharsets;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.zip.CRC32C;
 
 /**
  * The label and the entries of a {@link RedoArea} as bytes: docs/reference/formats.md. All content
@@ -16,13 +14,9 @@ public final class RedoCodec {
   /** The size of the content; the rest of the block is zero. */
   static final int BYTES = 512;
 
-  private static final byte[] LABEL = magic("MirrorRedoLabel\n");
-  private static final byte[] ENTRY = magic("MirrorRedoWrite\n");
-  private static final int VERSION = 1;
+  private static final BlockHeader LABEL = new BlockHeader("MirrorRedoLabel\n");
+  private static final BlockHeader ENTRY = new BlockHeader("MirrorRedoWrite\n");
 
-  private static final int AT_VERSION = 16;
-  private static final int AT_CHECKSUM = 20;
-  private static final int AT_ARRAY = 24;
   private static final int AT_START = 40;
   private static final int AT_PLACES = 48;
   private static final int AT_MOST = 52;
@@ -36,17 +30,13 @@ public final class RedoCodec {
 
   private RedoCodec() {}
 
-  private static byte[] magic(String text) {
-    return text.getBytes(StandardCharsets.US_ASCII);
-  }
-
   /** Fills the buffer from its position on with a block that says where the area is. */
   public static void encodeInto(ByteBuffer into, RedoArea area, UUID array) {
-    ByteBuffer b = begin(into, LABEL, array);
+    ByteBuffer b = LABEL.begin(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_START, area.start());
     b.putInt(AT_PLACES, area.places());
     b.putInt(AT_MOST, area.mostBytes());
-    b.putInt(AT_CHECKSUM, checksum(b));
+    BlockHeader.seal(b, BYTES);
   }
 
   /**
@@ -56,7 +46,7 @@ public final class RedoCodec {
    */
   public static Optional<RedoArea> area(ByteBuffer label, UUID array, long arrayBytes) {
     ByteBuffer b = label.slice().order(ByteOrder.LITTLE_ENDIAN);
-    if (!isValid(b, LABEL, array)) {
+    if (!LABEL.isValid(b, BYTES, array)) {
       return Optional.empty();
     }
     long start = b.getLong(AT_START);
@@ -74,13 +64,13 @@ public final class RedoCodec {
 
   /** Fills the buffer from its position on with a block that stands in front of the data. */
   public static void encodeInto(ByteBuffer into, RedoEntry entry, int place, UUID array) {
-    ByteBuffer b = begin(into, ENTRY, array);
+    ByteBuffer b = ENTRY.begin(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_OFFSET, entry.offset());
     b.putInt(AT_LENGTH, entry.length());
     b.putInt(AT_PLACE, place);
     b.putLong(AT_WRITTEN, entry.writtenMillis());
     b.put(AT_HASH, entry.hash().asBytes());
-    b.putInt(AT_CHECKSUM, checksum(b));
+    BlockHeader.seal(b, BYTES);
   }
 
   /**
@@ -90,7 +80,7 @@ public final class RedoCodec {
    */
   public static Optional<RedoEntry> entry(ByteBuffer block, int place, RedoArea area, UUID array) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
-    if (!isValid(b, ENTRY, array)) {
+    if (!ENTRY.isValid(b, BYTES, array)) {
       return Optional.empty();
     }
     long offset = b.getLong(AT_OFFSET);
@@ -109,31 +99,5 @@ public final class RedoCodec {
     b.get(AT_HASH, hash);
     return Optional.of(
         new RedoEntry(offset, length, b.getLong(AT_WRITTEN), HashCode.fromBytes(hash)));
-  }
-
-  private static ByteBuffer begin(ByteBuffer into, byte[] magic, UUID array) {
-    ByteBuffer b = into.slice(into.position(), RedoArea.BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    b.put(0, new byte[RedoArea.BLOCK_BYTES]);
-    b.put(0, magic);
-    b.putInt(AT_VERSION, VERSION);
-    MdUuid.put(b, AT_ARRAY, array);
-    return b;
-  }
-
-  private static boolean isValid(ByteBuffer b, byte[] magic, UUID array) {
-    return b.remaining() >= BYTES
-        && b.slice(0, magic.length).equals(ByteBuffer.wrap(magic))
-        && b.getInt(AT_VERSION) == VERSION
-        && b.getInt(AT_CHECKSUM) == checksum(b)
-        && MdUuid.at(b, AT_ARRAY).equals(array);
-  }
-
-  /** CRC-32C of the bytes, those of the checksum taken as zero. */
-  private static int checksum(ByteBuffer b) {
-    var crc = new CRC32C();
-    crc.update(b.slice(0, AT_CHECKSUM));
-    crc.update(new byte[Integer.BYTES]);
-    crc.update(b.slice(AT_CHECKSUM + Integer.BYTES, BYTES - AT_CHECKSUM - Integer.BYTES));
-    return (int) crc.getValue();
   }
 }

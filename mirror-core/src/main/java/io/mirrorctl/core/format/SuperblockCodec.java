@@ -120,11 +120,8 @@ public final class SuperblockCodec {
     if (b.getInt(AT_PAD0) != 0) {
       objections.add("pad0 is not zero: written by something newer than this program");
     }
-    for (int i = 0; i < PAD3_BYTES; i++) {
-      if (b.get(AT_PAD3 + i) != 0) {
-        objections.add("pad3 is not zero: written by something newer than this program");
-        break;
-      }
+    if (!PlainLook.isZero(b.slice(AT_PAD3, PAD3_BYTES))) {
+      objections.add("pad3 is not zero: written by something newer than this program");
     }
     return objections.build();
   }

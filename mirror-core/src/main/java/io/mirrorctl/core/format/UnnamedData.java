@@ -86,7 +86,7 @@ public final class UnnamedData {
     for (int at = 0; at < Math.min(own.limit(), other.limit()); at += BLOCK_BYTES) {
       int length = Math.min(BLOCK_BYTES, Math.min(own.limit(), other.limit()) - at);
       ByteBuffer block = own.slice(at, length);
-      if (!PlainLook.isFilledWith((byte) 0, block)) {
+      if (!PlainLook.isZero(block)) {
         blocks++;
         equal += block.equals(other.slice(at, length)) ? 1 : 0;
       }

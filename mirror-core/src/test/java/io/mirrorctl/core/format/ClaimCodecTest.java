@@ -108,7 +108,7 @@ class ClaimCodecTest {
   void aBlockInAnotherSlotsPlaceIsCorruptAndOneOfALaterVersionIsUnsupported() {
     ByteBuffer bytes = encoded(block("c", "n"));
     assertThat(ClaimCodec.decode(bytes, 2).toString()).contains("slot is 3, expected 2");
-    bytes.putInt(ClaimCodec.AT_VERSION, 2);
+    bytes.putInt(BlockHeader.AT_VERSION, 2);
     ClaimRead first = ClaimCodec.decode(bytes, 3);
     assertThat(first).isInstanceOf(ClaimRead.Unsupported.class);
     bytes.putLong(ClaimCodec.AT_COUNTER, 100);

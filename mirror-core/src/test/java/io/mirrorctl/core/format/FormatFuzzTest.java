@@ -77,8 +77,8 @@ class FormatFuzzTest {
     ByteBuffer block = littleEndian(Arrays.copyOf(input, ClaimCodec.BYTES));
     readClaim(block);
     var crc = new CRC32C();
-    crc.update(block.putInt(ClaimCodec.AT_CHECKSUM, 0).duplicate());
-    readClaim(block.putInt(ClaimCodec.AT_CHECKSUM, (int) crc.getValue()));
+    crc.update(block.putInt(BlockHeader.AT_CHECKSUM, 0).duplicate());
+    readClaim(block.putInt(BlockHeader.AT_CHECKSUM, (int) crc.getValue()));
   }
 
   private static void readClaim(ByteBuffer block) {

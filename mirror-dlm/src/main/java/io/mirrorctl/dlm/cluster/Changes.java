@@ -19,14 +19,12 @@ import io.mirrorctl.dlm.message.Delivery;
 import io.mirrorctl.dlm.message.MemberReport;
 import java.io.IOException;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -64,19 +62,26 @@ final class Changes {
   /** Does what only this node's own member I/O can hold up. */
   private <T> T limited(String what, Task<T> work) throws IOException {
     Future<?> limit =
-        env.timer()
-            .schedule(
-                () ->
-                    halt.accept(
-                        "%s: member I/O has not returned in %d s"
-                            .formatted(what, LIMIT.toSeconds())),
-                LIMIT.toMillis(),
-                TimeUnit.MILLISECONDS);
+        env.after(
+            LIMIT,
+            () ->
+                halt.accept(
+                    "%s: member I/O has not returned in %d s".formatted(what, LIMIT.toSeconds())));
     try {
       return work.run();
     } finally {
       limit.cancel(false);
     }
+  }
+
+  private void runLimited(String what, Work work) throws IOException {
+    Void _ =
+        limited(
+            what,
+            () -> {
+              work.run();
+              return null;
+            });
   }
 
   void transact(SetChange change) throws IOException {
@@ -95,38 +100,31 @@ final class Changes {
   }
 
   private void transactWithToken(SetChange change) throws IOException {
-    try (Token.Held held = token.take()) {
-      ReentrantLock alone = held.changing();
-      alone.lock();
-      try {
+    try (Token.Held held = token.takeAlone()) {
+      prepare(held);
+      boolean made = false;
+      while (!made && !change.isDone() && isPossible(held, change)) {
         paths.checkNotLost();
-        if (inbox.control().isPresent()) {
-          settle(held);
-        }
-        boolean made = false;
-        while (!made && !change.isDone() && isPossible(held, change)) {
-          paths.checkNotLost();
-          Set<Integer> suspects = change.suspects();
-          paths.check(held, inbox.control(), suspects);
-          change.confirm(suspects);
-          made = make(held, change);
-        }
-      } finally {
-        alone.unlock();
+        Set<Integer> suspects = change.suspects();
+        paths.check(held, inbox.control(), suspects);
+        change.confirm(suspects);
+        made = make(held, change);
       }
+    }
+  }
+
+  /** Before a change: this node still has the array, and no dead node's change is half done. */
+  private void prepare(Token.Held held) throws IOException {
+    paths.checkNotLost();
+    if (inbox.control().isPresent()) {
+      settle(held);
     }
   }
 
   /** Whether all nodes have the incoming disks, and let go of the members that leave. */
   private boolean isPossible(Token.Held held, SetChange change) throws IOException {
-    List<Incoming> incoming = new ArrayList<>();
-    Void _ =
-        limited(
-            "looking at an incoming disk",
-            () -> {
-              incoming.addAll(change.incoming());
-              return null;
-            });
+    List<Incoming> incoming =
+        limited("looking at an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
       return false;
     }
@@ -183,36 +181,15 @@ final class Changes {
 
   /** Runs it under the token; limited, as it may do I/O. */
   void exclusively(Work work) throws IOException {
-    try (Token.Held held = token.take()) {
-      ReentrantLock alone = held.changing();
-      alone.lock();
-      try {
-        paths.checkNotLost();
-        if (inbox.control().isPresent()) {
-          settle(held);
-        }
-        Void _ =
-            limited(
-                "writing to an incoming disk",
-                () -> {
-                  work.run();
-                  return null;
-                });
-      } finally {
-        alone.unlock();
-      }
+    try (Token.Held held = token.takeAlone()) {
+      prepare(held);
+      runLimited("writing to an incoming disk", work);
     }
   }
 
   /** False if a member has failed meanwhile that no other node was asked about. */
   private boolean make(Token.Held held, SetChange change) throws IOException {
-    Void _ =
-        limited(
-            "holding I/O",
-            () -> {
-              change.hold();
-              return null;
-            });
+    runLimited("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
       change.resume();
       return false;

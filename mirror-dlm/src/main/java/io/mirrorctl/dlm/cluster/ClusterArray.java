@@ -22,7 +22,6 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import org.slf4j.Logger;
@@ -235,13 +234,11 @@ public final class ClusterArray implements Mirror {
       stopped = true;
       parts.array().aboutToClose();
       Future<?> limit =
-          env.timer()
-              .schedule(
-                  () ->
-                      halt.accept(
-                          name() + " could not be stopped in " + STOP_LIMIT.toSeconds() + " s"),
-                  STOP_LIMIT.toMillis(),
-                  TimeUnit.MILLISECONDS);
+          env.after(
+              STOP_LIMIT,
+              () ->
+                  halt.accept(
+                      name() + " could not be stopped in " + STOP_LIMIT.toSeconds() + " s"));
       try {
         if (lost.isDone()) {
           drop();
@@ -364,11 +361,8 @@ public final class ClusterArray implements Mirror {
     parts.control().halt("given up: " + text);
     parts.ranges().ifPresent(ranges -> ranges.end(name() + " is given up: " + text));
     Future<?> limit =
-        env.timer()
-            .schedule(
-                () -> halt.accept(name() + ": member I/O does not return"),
-                ArrayJoin.ANSWER_LIMIT.toMillis(),
-                TimeUnit.MILLISECONDS);
+        env.after(
+            ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not return"));
     parts.control().rest();
     parts.control().flush(); // as far as it still reaches disks
     limit.cancel(false);

@@ -17,7 +17,6 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -125,7 +124,7 @@ final class IncomingDisks {
     CompletableFuture<DiskFinder.Result> search =
         underWay.computeIfAbsent(device, _ -> begin(announcement));
     CompletableFuture<DiskFinder.Result> inTime = search.copy();
-    Future<?> end = later(LIMIT, () -> inTime.complete(new DiskFinder.NotFound()));
+    Future<?> end = env.after(LIMIT, () -> inTime.complete(new DiskFinder.NotFound()));
     DiskFinder.Result found;
     try {
       found = Await.done(inTime, "looking for " + announcement.disk());
@@ -140,7 +139,7 @@ final class IncomingDisks {
           ? Await.done(search, "looking for " + announcement.disk())
           : new DiskFinder.NotFound();
     }
-    Future<?> _ = later(KEPT, () -> env.ioOrHere().execute(() -> drop(device, search)));
+    Future<?> _ = env.after(KEPT, () -> env.ioOrHere().execute(() -> drop(device, search)));
     return found;
   }
 
@@ -154,10 +153,6 @@ final class IncomingDisks {
           }
         },
         env.io());
-  }
-
-  private Future<?> later(Duration delay, Runnable task) {
-    return env.timer().schedule(task, delay.toMillis(), TimeUnit.MILLISECONDS);
   }
 
   /** The adding node has not asked again. */

@@ -20,9 +20,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.locks.ReentrantLock;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -105,23 +103,16 @@ final class LostWays {
     } catch (IOException e) {
       LOG.debug("asking about a disk server: {}", e.getMessage());
     } finally {
-      Future<?> _ =
-          env.timer().schedule(() -> busy.set(false), PAUSE.toMillis(), TimeUnit.MILLISECONDS);
+      Future<?> _ = env.after(PAUSE, () -> busy.set(false));
     }
   }
 
   private void askWithToken() throws IOException {
-    try (Token.Held held = token.take()) {
-      ReentrantLock alone = held.changing();
-      alone.lock();
-      try {
-        paths.checkNotLost();
-        Optional<ArrayControl> array = inbox.control();
-        if (array.isPresent() && array.get().withLeftWrites().isEmpty() && allKnowCut()) {
-          abandon(cutAll(held, array.get()));
-        }
-      } finally {
-        alone.unlock();
+    try (Token.Held held = token.takeAlone()) {
+      paths.checkNotLost();
+      Optional<ArrayControl> array = inbox.control();
+      if (array.isPresent() && array.get().withLeftWrites().isEmpty() && allKnowCut()) {
+        abandon(cutAll(held, array.get()));
       }
     }
   }

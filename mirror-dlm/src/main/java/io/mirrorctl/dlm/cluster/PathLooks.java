@@ -12,8 +12,6 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.ReentrantLock;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -79,14 +77,12 @@ final class PathLooks {
     }
     CompletableFuture<Outlook> answer = begun().copy();
     Future<?> limit =
-        env.timer()
-            .schedule(
-                () -> {
-                  overdue();
-                  answer.complete(Outlook.AGAIN);
-                },
-                LIMIT.toMillis(),
-                TimeUnit.MILLISECONDS);
+        env.after(
+            LIMIT,
+            () -> {
+              overdue();
+              answer.complete(Outlook.AGAIN);
+            });
     return answer.whenComplete((_, _) -> limit.cancel(false));
   }
 
@@ -147,7 +143,7 @@ final class PathLooks {
     busy = false;
     known = told;
     if (told.isPresent()) {
-      Future<?> _ = env.timer().schedule(this::forget, KNOWN.toMillis(), TimeUnit.MILLISECONDS);
+      Future<?> _ = env.after(KNOWN, this::forget);
       return next.map(_ -> take());
     }
     if (next.isPresent()) {
@@ -201,14 +197,8 @@ final class PathLooks {
    * @param unreached the answer if there are none any more
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
-    try (Token.Held held = token.take()) {
-      ReentrantLock alone = held.changing();
-      alone.lock();
-      try {
-        return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
-      } finally {
-        alone.unlock();
-      }
+    try (Token.Held held = token.takeAlone()) {
+      return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
     }
   }
 

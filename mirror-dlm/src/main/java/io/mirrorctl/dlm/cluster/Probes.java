@@ -8,7 +8,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 
 /**
  * Tries the way to members, for so long and no longer: requests that hang are left to themselves,
@@ -33,10 +32,7 @@ final class Probes {
   CompletableFuture<Reach> reach(ArrayControl array, int number) {
     CompletableFuture<Reach> answer =
         underWay.computeIfAbsent(number, _ -> begin(array, number)).copy();
-    Future<?> end =
-        env.timer()
-            .schedule(
-                () -> answer.complete(new Reach.Silent()), limit.toMillis(), TimeUnit.MILLISECONDS);
+    Future<?> end = env.after(limit, () -> answer.complete(new Reach.Silent()));
     return answer.whenComplete((_, _) -> end.cancel(false));
   }
 

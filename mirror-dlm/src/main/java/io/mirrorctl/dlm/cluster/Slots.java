@@ -10,7 +10,6 @@ import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -63,26 +62,20 @@ final class Slots implements Token.Others {
 
   /** Slots that somebody else has, as far as this node knows at the moment. */
   Set<Integer> members() {
-    var members = new TreeSet<Integer>();
-    List<SlotState> slots = lockspace.view().slots();
-    for (int slot = 0; slot < slots.size(); slot++) {
-      if (slot != lockspace.slot() && slots.get(slot) instanceof SlotState.Member) {
-        members.add(slot);
-      }
-    }
+    return others().keySet();
+  }
+
+  private Map<Integer, SlotState.Member> others() {
+    var members = lockspace.view().slotsIn(SlotState.Member.class);
+    members.remove(lockspace.slot());
     return members;
   }
 
   /** The nodes of the {@link #members}. */
   List<Incarnation> nodes() {
-    List<Incarnation> nodes = new ArrayList<>();
-    List<SlotState> slots = lockspace.view().slots();
-    for (int slot = 0; slot < slots.size(); slot++) {
-      if (slot != lockspace.slot() && slots.get(slot) instanceof SlotState.Member member) {
-        nodes.add(new Incarnation(member.node(), member.incarnation()));
-      }
-    }
-    return nodes;
+    return others().values().stream()
+        .map(member -> new Incarnation(member.node(), member.incarnation()))
+        .toList();
   }
 
   /** That of the node that has the slot, if one has it. */
@@ -94,14 +87,7 @@ final class Slots implements Token.Others {
 
   /** Slots that wait for a takeover, with whose each was and the generation in which it began. */
   Map<Integer, SlotState.NeedsTakeover> waiting() {
-    var waiting = new TreeMap<Integer, SlotState.NeedsTakeover>();
-    List<SlotState> slots = lockspace.view().slots();
-    for (int slot = 0; slot < slots.size(); slot++) {
-      if (slots.get(slot) instanceof SlotState.NeedsTakeover gone) {
-        waiting.put(slot, gone);
-      }
-    }
-    return waiting;
+    return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);
   }
 
   @Override

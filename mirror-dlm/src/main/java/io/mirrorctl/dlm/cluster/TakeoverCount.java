@@ -2,7 +2,6 @@ package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.dlm.lock.LockspaceView;
 import io.mirrorctl.dlm.lock.SlotState;
-import java.util.List;
 import java.util.Set;
 import java.util.TreeSet;
 
@@ -15,12 +14,7 @@ final class TakeoverCount {
 
   /** This node comes in. */
   void start(LockspaceView view) {
-    List<SlotState> slots = view.slots();
-    for (int slot = 0; slot < slots.size(); slot++) {
-      if (slots.get(slot) instanceof SlotState.NeedsTakeover) {
-        began(slot);
-      }
-    }
+    view.slotsIn(SlotState.NeedsTakeover.class).keySet().forEach(this::began);
   }
 
   void prep() {

@@ -62,6 +62,14 @@ final class Token {
     return take(channel::begin);
   }
 
+  /** As {@link #take}, and until it is closed no other thread of this node changes members. */
+  Held takeAlone() throws IOException {
+    Held held = take();
+    changing.lock();
+    held.alone = true;
+    return held;
+  }
+
   /** The slots of other nodes in use if this node has the token, else null. */
   Set<Integer> known() {
     return known;
@@ -114,6 +122,7 @@ final class Token {
   final class Held implements AutoCloseable {
     private final Transaction transaction;
     private boolean finishing;
+    private boolean alone;
 
     private Held(Transaction transaction) {
       this.transaction = transaction;
@@ -175,6 +184,9 @@ final class Token {
 
     @Override
     public void close() throws IOException {
+      if (alone) {
+        changing.unlock();
+      }
       lock.lock();
       try {
         users--;

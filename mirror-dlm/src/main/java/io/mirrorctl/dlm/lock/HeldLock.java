@@ -169,6 +169,18 @@ final class HeldLock implements Lock {
     return record;
   }
 
+  /** Reads the records of one or more locks at once, then goes on. */
+  static void readAll(List<HeldLock> locks, Runnable then) {
+    int[] left = {locks.size()};
+    for (HeldLock lock : locks) {
+      lock.record.read(() -> {
+        if (--left[0] == 0) {
+          then.run();
+        }
+      });
+    }
+  }
+
   Watching watching() {
     return watching;
   }

@@ -2,7 +2,6 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
-import io.mirrorctl.dlm.store.CommitResult;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -180,31 +179,26 @@ final class KeptLocks {
     }
     Attempt attempt = new Attempt(member, works);
     works.forEach(work -> work.lock().givesBack(true));
-    member.answered(
-        member.store().commit(attempt.ops()),
-        result -> {
-          switch (result) {
-            case CommitResult.Committed _ -> {
-              attempt.wrote();
-              works.forEach(work -> work.lock().kept().gaveBack());
-            }
-            case CommitResult.Refused refused when refused.index() == 0 -> {
-              member.overturned("giving locks back was refused");
-              return;
-            }
-            case CommitResult.Refused refused -> {
-              if (refused.index() == 1) {
-                member.viewMoved();
-              }
-              works.forEach(work -> work.lock().record().doubt());
-            }
-          }
+    member.commit(
+        attempt.ops(),
+        "giving locks back",
+        () -> {
+          attempt.wrote();
+          works.forEach(work -> work.lock().kept().gaveBack());
           over(works);
         },
-        () -> {
-          works.forEach(work -> work.lock().record().doubt());
-          over(works);
-        });
+        refused -> {
+          if (refused.index() == 1) {
+            member.viewMoved();
+          }
+          doubt(works);
+        },
+        () -> doubt(works));
+  }
+
+  private void doubt(List<Run.Work> works) {
+    works.forEach(work -> work.lock().record().doubt());
+    over(works);
   }
 
   private void over(List<Run.Work> works) {

@@ -1,6 +1,5 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Op;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -35,16 +34,8 @@ final class LeaveLockspace {
   }
 
   private void read(int from, List<HeldLock> batch) {
-    int[] left = {batch.size()};
-    for (HeldLock lock : batch) {
-      lock.record().doubt();
-      lock.record()
-          .read(() -> {
-            if (--left[0] == 0) {
-              member.whenReady(() -> commit(from, batch));
-            }
-          });
-    }
+    batch.forEach(lock -> lock.record().doubt());
+    HeldLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
   }
 
   private void commit(int from, List<HeldLock> batch) {
@@ -71,24 +62,19 @@ final class LeaveLockspace {
       unlock(from + BATCH);
       return;
     }
-    member.answered(
-        member.store().commit(ops),
-        result -> {
-          switch (result) {
-            case CommitResult.Committed _ -> {
-              left.forEach((lock, record) ->
-                  member.sweep().wrote(lock.resource(), record, lock.record().version() + 1));
-              unlock(from + BATCH);
-            }
-            case CommitResult.Refused refused when refused.index() == 0 ->
-                member.overturned("leaving lockspace " + member.name() + " was refused");
-            case CommitResult.Refused refused -> {
-              if (refused.index() == 1) {
-                member.viewMoved();
-              }
-              unlock(from);
-            }
+    member.commit(
+        ops,
+        "leaving lockspace " + member.name(),
+        () -> {
+          left.forEach((lock, record) ->
+              member.sweep().wrote(lock.resource(), record, lock.record().version() + 1));
+          unlock(from + BATCH);
+        },
+        refused -> {
+          if (refused.index() == 1) {
+            member.viewMoved();
           }
+          unlock(from);
         },
         () -> unlock(from));
   }

@@ -7,12 +7,10 @@ import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.CompletableFuture;
 
 /**
  * Purges the locks of members that are gone: freezes the lockspace by a commit of its view,
@@ -79,15 +77,7 @@ final class LockPurge {
 
   private void freeze(ViewRecord next, int version) {
     working = version;
-    commit(
-        version,
-        List.of(new Op.Put(follower.tracked().path(), ViewRecordCodec.encode(next), version)),
-        () -> {
-          frozenByUs = version + 1;
-          follower.wrote(next);
-          follower.accept();
-        },
-        this::seeAgain);
+    changeView(version, next, () -> frozenByUs = version + 1);
   }
 
   private void purge(int version) {
@@ -106,14 +96,10 @@ final class LockPurge {
       return;
     }
     int end = Math.min(names.size(), from + BATCH);
-    Map<String, CompletableFuture<Optional<Entry>>> reads = new LinkedHashMap<>();
-    for (String name : names.subList(from, end)) {
-      String path = member.paths().resource(name);
-      reads.put(path, member.store().read(path));
-    }
-    member.answered(
-        CompletableFuture.allOf(reads.values().toArray(CompletableFuture[]::new)),
-        _ ->
+    member.readAll(
+        names.subList(from, end),
+        member.paths()::resource,
+        reads ->
             rewrite(
                 version,
                 reads,
@@ -122,32 +108,30 @@ final class LockPurge {
   }
 
   private void rewrite(
-      int version,
-      Map<String, CompletableFuture<Optional<Entry>>> reads,
-      Runnable again,
-      Runnable next) {
+      int version, Map<String, Optional<Entry>> reads, Runnable again, Runnable next) {
     if (!isStill(version)) {
       return;
     }
     ViewRecord now = follower.now();
     List<Op> ops = new ArrayList<>();
     ops.add(new Op.Check(follower.tracked().path(), version));
-    for (Map.Entry<String, CompletableFuture<Optional<Entry>>> read : reads.entrySet()) {
-      if (read.getValue().join().isEmpty()) {
+    for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
+      if (read.getValue().isEmpty()) {
         continue; // removed since another has thawed the lockspace
       }
-      Entry entry = read.getValue().join().get();
+      Entry entry = read.getValue().get();
+      String path = member.paths().resource(read.getKey());
       try {
         LockRecord record = LockRecordCodec.decode(entry.data());
         LockRecord purged = GrantQueue.purge(record, now::isDying, member.wallMillis());
         LockRecord stamped =
             purged.at(purged.equals(record) ? record.generation() : now.generation() + 1);
-        member.sweep().wrote(member.paths().nameOf(read.getKey()), stamped, entry.version());
+        member.sweep().wrote(read.getKey(), stamped, entry.version());
         if (!purged.equals(record)) {
-          ops.add(new Op.Put(read.getKey(), LockRecordCodec.encode(stamped), entry.version()));
+          ops.add(new Op.Put(path, LockRecordCodec.encode(stamped), entry.version()));
         }
       } catch (MalformedRecordException e) {
-        member.halt("%s: %s".formatted(read.getKey(), e.getMessage()));
+        member.halt("%s: %s".formatted(path, e.getMessage()));
         return;
       }
     }
@@ -159,12 +143,15 @@ final class LockPurge {
   }
 
   private void thaw(int version) {
-    ViewRecord next = follower.now().recovered();
+    changeView(version, follower.now().recovered(), () -> working = NONE);
+  }
+
+  private void changeView(int version, ViewRecord next, Runnable done) {
     commit(
         version,
         List.of(new Op.Put(follower.tracked().path(), ViewRecordCodec.encode(next), version)),
         () -> {
-          working = NONE;
+          done.run();
           follower.wrote(next);
           follower.accept();
         },

@@ -24,6 +24,10 @@ final class LockRecordCodec {
   private static final int WAITING = 3;
   private static final int NO_MODE = 0xff;
 
+  /** By their stored numbers. */
+  private static final List<LockMode> MODES =
+      List.of(LockMode.NL, LockMode.CR, LockMode.CW, LockMode.PR, LockMode.PW, LockMode.EX);
+
   private LockRecordCodec() {}
 
   static Bytes encode(LockRecord record) {
@@ -50,8 +54,8 @@ final class LockRecordCodec {
               case State.Converting _ -> CONVERTING;
               case State.Waiting _ -> WAITING;
             });
-    out.put((byte) (int) entry.state().heldMode().map(LockRecordCodec::number).orElse(NO_MODE));
-    out.put((byte) (int) entry.state().wantedMode().map(LockRecordCodec::number).orElse(NO_MODE));
+    out.put((byte) (int) entry.state().heldMode().map(MODES::indexOf).orElse(NO_MODE));
+    out.put((byte) (int) entry.state().wantedMode().map(MODES::indexOf).orElse(NO_MODE));
     out.put((byte) entry.note().size());
     out.putShort((short) 0);
     out.putLong(entry.owner().incarnation());
@@ -131,26 +135,10 @@ final class LockRecordCodec {
     }
   }
 
-  private static int number(LockMode mode) {
-    return switch (mode) {
-      case NL -> 0;
-      case CR -> 1;
-      case CW -> 2;
-      case PR -> 3;
-      case PW -> 4;
-      case EX -> 5;
-    };
-  }
-
   private static LockMode mode(String field, int number) throws MalformedRecordException {
-    return switch (number) {
-      case 0 -> LockMode.NL;
-      case 1 -> LockMode.CR;
-      case 2 -> LockMode.CW;
-      case 3 -> LockMode.PR;
-      case 4 -> LockMode.PW;
-      case 5 -> LockMode.EX;
-      default -> throw new MalformedRecordException(field, "0 to 5", number);
-    };
+    if (number >= MODES.size()) {
+      throw new MalformedRecordException(field, "0 to 5", number);
+    }
+    return MODES.get(number);
   }
 }

@@ -2,14 +2,12 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
-import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashSet;
-import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -17,7 +15,6 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Queue;
 import java.util.Set;
-import java.util.concurrent.CompletableFuture;
 
 /**
  * Removes records that say nothing any more, where it was asked to ({@link
@@ -250,22 +247,19 @@ final class LockRecordSweep {
 
   private void look(List<String> batch) {
     int version = follower.tracked().version();
-    Map<String, CompletableFuture<Optional<Entry>>> reads = new LinkedHashMap<>();
-    batch.forEach(name -> reads.put(name, member.store().read(member.paths().resource(name))));
-    member.answered(
-        CompletableFuture.allOf(reads.values().toArray(CompletableFuture[]::new)),
-        _ -> member.whenReady(() -> remove(version, reads)));
+    member.readAll(
+        batch, member.paths()::resource, reads -> member.whenReady(() -> remove(version, reads)));
   }
 
-  private void remove(int version, Map<String, CompletableFuture<Optional<Entry>>> reads) {
+  private void remove(int version, Map<String, Optional<Entry>> reads) {
     if (follower.tracked().version() != version) {
       work(); // what was read may be of records that were made anew since
       return;
     }
     List<Op> changes = new ArrayList<>();
     int highest = 0;
-    for (Map.Entry<String, CompletableFuture<Optional<Entry>>> read : reads.entrySet()) {
-      Optional<Entry> entry = read.getValue().join();
+    for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
+      Optional<Entry> entry = read.getValue();
       String path = member.paths().resource(read.getKey());
       if (entry.isPresent()) {
         OptionalInt removed = remove(path, entry.get(), changes);
@@ -310,27 +304,21 @@ final class LockRecordSweep {
     ops.add(new Op.Put(follower.tracked().path(), ViewRecordCodec.encode(now), version));
     ops.add(numbers.write(Numbers.encode(next)));
     ops.addAll(changes);
-    member.answered(
-        member.store().commit(ops),
-        result -> {
-          switch (result) {
-            case CommitResult.Committed _ -> {
-              if (room) {
-                roomWasMade();
-              }
-              follower.removed(next);
-              done(names);
-            }
-            case CommitResult.Refused refused when refused.index() == 0 ->
-                member.overturned(
-                    "removing records of lockspace " + member.name() + " was refused");
-            case CommitResult.Refused refused -> {
-              if (refused.index() <= 2) {
-                follower.look();
-              }
-              work();
-            }
+    member.commit(
+        ops,
+        "removing records of lockspace " + member.name(),
+        () -> {
+          if (room) {
+            roomWasMade();
           }
+          follower.removed(next);
+          done(names);
+        },
+        refused -> {
+          if (refused.index() <= 2) {
+            follower.look();
+          }
+          work();
         },
         () -> {
           follower.look();

@@ -1,9 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Store;
-import io.mirrorctl.dlm.store.StoreException;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -41,37 +39,14 @@ final class LockTableReader {
   }
 
   private CompletableFuture<LockspaceView> view() {
-    return store
-        .read(paths.view())
-        .thenCompose(entry -> {
-          try {
-            return CompletableFuture.completedFuture(
-                ViewRecordCodec.decode(entry.orElseThrow().data()).toView());
-          } catch (MalformedRecordException e) {
-            return malformed(paths.view(), e);
-          }
-        });
+    return Tracked.once(store, paths.view(), ViewRecordCodec::decode)
+        .thenApply(view -> view.orElseThrow().toView());
   }
 
   /** Empty if it was removed meanwhile. */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
-    String path = paths.resource(name);
-    return store
-        .read(path)
-        .thenCompose(entry -> {
-          try {
-            return CompletableFuture.completedFuture(
-                entry.isPresent()
-                    ? Optional.of(describe(name, LockRecordCodec.decode(entry.get().data())))
-                    : Optional.empty());
-          } catch (MalformedRecordException e) {
-            return malformed(path, e);
-          }
-        });
-  }
-
-  private static <T> CompletableFuture<T> malformed(String path, MalformedRecordException e) {
-    return CompletableFuture.failedFuture(new StoreException(path + ": " + e.getMessage()));
+    return Tracked.once(store, paths.resource(name), LockRecordCodec::decode)
+        .thenApply(found -> found.map(record -> describe(name, record)));
   }
 
   private static LockTable.Resource describe(String name, LockRecord record) {

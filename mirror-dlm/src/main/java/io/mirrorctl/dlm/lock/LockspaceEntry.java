@@ -139,21 +139,19 @@ final class LockspaceEntry {
             create(paths.home(), Bytes.EMPTY),
             create(paths.locks(), Bytes.EMPTY),
             create(paths.view(), ViewRecordCodec.encode(first)));
-    member.answered(
-        member.store().commit(ops),
-        result -> {
-          switch (result) {
-            case CommitResult.Committed _ -> {
-              follower.wrote(first);
-              done(first);
-              follower.accept();
-            }
-            case CommitResult.Refused refused when refused.index() == 0 ->
-                member.overturned("joining lockspace " + member.name() + " was refused");
-            case CommitResult.Refused refused
-                when refused.reason() == CommitResult.Reason.NO_ENTRY ->
-                parent();
-            case CommitResult.Refused _ -> again();
+    member.commit(
+        ops,
+        "joining lockspace " + member.name(),
+        () -> {
+          follower.wrote(first);
+          done(first);
+          follower.accept();
+        },
+        refused -> {
+          if (refused.reason() == CommitResult.Reason.NO_ENTRY) {
+            parent();
+          } else {
+            again();
           }
         },
         this::again);

@@ -135,11 +135,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   }
 
   private void giveUpLocks(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
-    List<HeldLock> all;
-    synchronized (locks) {
-      all = List.copyOf(locks.values());
-    }
-    new LeaveLockspace(this, all, () -> sweep.finish(() -> vacate(how, outcome))).start();
+    new LeaveLockspace(this, allLocks(), () -> sweep.finish(() -> vacate(how, outcome))).start();
   }
 
   private void vacate(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
@@ -300,6 +296,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
 
   // what the parts ask for
 
+  @Override
   Store store() {
     return node.store();
   }
@@ -430,11 +427,13 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   }
 
   private void eachLock(Consumer<HeldLock> action) {
-    List<HeldLock> all;
+    allLocks().forEach(action);
+  }
+
+  private List<HeldLock> allLocks() {
     synchronized (locks) {
-      all = List.copyOf(locks.values());
+      return List.copyOf(locks.values());
     }
-    all.forEach(action);
   }
 
   /** This node has the slot. */
@@ -477,6 +476,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   }
 
   /** This incarnation is over. */
+  @Override
   void overturned(String found) {
     node.standing().overturned(found);
     end(found);

@@ -36,11 +36,6 @@ record LockspaceZnodes(String lockspace) {
     return home() + "/locks";
   }
 
-  /** The resource at that path. */
-  String nameOf(String path) {
-    return path.substring(locks().length() + 1);
-  }
-
   String resource(String resource) {
     return locks() + "/" + resource;
   }

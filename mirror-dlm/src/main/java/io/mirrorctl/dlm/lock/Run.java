@@ -135,15 +135,7 @@ final class Run {
             .filter(lock -> !lock.record().isFresh())
             .toList();
     if (!unread.isEmpty()) {
-      int[] left = {unread.size()};
-      for (HeldLock lock : unread) {
-        lock.record()
-            .read(() -> {
-              if (--left[0] == 0) {
-                member.whenReady(this::plan);
-              }
-            });
-      }
+      HeldLock.readAll(unread, () -> member.whenReady(this::plan));
       return;
     }
     if (unresolved.isPresent()) {

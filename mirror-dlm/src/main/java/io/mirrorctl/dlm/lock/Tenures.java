@@ -1,6 +1,5 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import java.util.ArrayList;
@@ -54,19 +53,7 @@ public final class Tenures {
    * this session has seen. Fails with a {@link StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
-    String path = new LockspaceZnodes(name).view();
-    return store
-        .read(path)
-        .thenCompose(entry -> {
-          try {
-            return CompletableFuture.completedFuture(
-                entry.isEmpty()
-                    ? List.<SlotState>of()
-                    : ViewRecordCodec.decode(entry.get().data()).slots());
-          } catch (MalformedRecordException e) {
-            return CompletableFuture.failedFuture(
-                new StoreException(path + ": " + e.getMessage(), e));
-          }
-        });
+    return Tracked.once(store, new LockspaceZnodes(name).view(), ViewRecordCodec::decode)
+        .thenApply(view -> view.map(ViewRecord::slots).orElse(List.of()));
   }
 }

@@ -4,9 +4,12 @@ import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 
 /**
  * What this node knows of one entry, and whether that may be old. Each reported change raises the
@@ -47,6 +50,22 @@ final class Tracked<T> {
     this.decoder = decoder;
     this.none = none;
     this.content = none;
+  }
+
+  /** Reads an entry once; fails with a {@link StoreException}, also if it is malformed. */
+  static <T> CompletableFuture<Optional<T>> once(Store store, String path, Decoder<T> decoder) {
+    return store
+        .read(path)
+        .thenCompose(entry -> {
+          try {
+            return CompletableFuture.completedFuture(
+                entry.isPresent()
+                    ? Optional.of(decoder.decode(entry.get().data()))
+                    : Optional.empty());
+          } catch (MalformedRecordException e) {
+            return CompletableFuture.failedFuture(new StoreException(path + ": " + e.getMessage()));
+          }
+        });
   }
 
   String path() {

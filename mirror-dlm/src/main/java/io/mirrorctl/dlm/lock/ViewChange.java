@@ -89,29 +89,28 @@ final class ViewChange {
                 new LockRecord(next.get().generation(), ValueBlock.ZERO, record.entries())));
       }
     }
-    member.answered(
-        member.store().commit(ops), result -> answered(result, next.get(), stays), this::unknown);
+    member.commit(
+        ops,
+        "a change of lockspace " + member.name(),
+        () -> committed(next.get(), stays),
+        this::refused,
+        this::unknown);
   }
 
-  private void answered(CommitResult result, ViewRecord next, boolean stays) {
-    switch (result) {
-      case CommitResult.Committed _ -> {
-        if (!stays) {
-          follower.wrote(next);
-        }
-        done.accept(next);
-        follower.accept();
-      }
-      case CommitResult.Refused refused when refused.index() == 0 ->
-          member.overturned("a change of lockspace " + member.name() + " was refused");
-      case CommitResult.Refused refused -> {
-        if (refused.index() == 1) {
-          follower.look();
-        }
-        zeroed.forEach(Tracked::doubt);
-        start();
-      }
+  private void committed(ViewRecord next, boolean stays) {
+    if (!stays) {
+      follower.wrote(next);
     }
+    done.accept(next);
+    follower.accept();
+  }
+
+  private void refused(CommitResult.Refused refused) {
+    if (refused.index() == 1) {
+      follower.look();
+    }
+    zeroed.forEach(Tracked::doubt);
+    start();
   }
 
   private void unknown() {

@@ -26,6 +26,10 @@ final class ViewRecordCodec {
   private static final int MEMBER = 1;
   private static final int NEEDS_TAKEOVER = 2;
 
+  /** By their stored numbers, from 1. */
+  private static final List<Kind> KINDS =
+      List.of(Kind.JOINED, Kind.LEFT, Kind.LEFT_WITH_WORK, Kind.DIED, Kind.FREED);
+
   private ViewRecordCodec() {}
 
   static Bytes encode(ViewRecord view) {
@@ -82,7 +86,7 @@ final class ViewRecordCodec {
   }
 
   private static void encode(Event event, ByteBuffer out) {
-    out.put((byte) number(event.kind())).put((byte) 0).putShort((short) event.slot());
+    out.put((byte) (KINDS.indexOf(event.kind()) + 1)).put((byte) 0).putShort((short) event.slot());
     out.putInt(event.node()).putLong(event.generation()).putLong(event.incarnation());
   }
 
@@ -160,24 +164,10 @@ final class ViewRecordCodec {
     }
   }
 
-  private static int number(Kind kind) {
-    return switch (kind) {
-      case JOINED -> 1;
-      case LEFT -> 2;
-      case LEFT_WITH_WORK -> 3;
-      case DIED -> 4;
-      case FREED -> 5;
-    };
-  }
-
   private static Kind kind(int number) throws MalformedRecordException {
-    return switch (number) {
-      case 1 -> Kind.JOINED;
-      case 2 -> Kind.LEFT;
-      case 3 -> Kind.LEFT_WITH_WORK;
-      case 4 -> Kind.DIED;
-      case 5 -> Kind.FREED;
-      default -> throw new MalformedRecordException("event", "1 to 5", number);
-    };
+    if (number < 1 || number > KINDS.size()) {
+      throw new MalformedRecordException("event", "1 to 5", number);
+    }
+    return KINDS.get(number - 1);
   }
 }

@@ -45,7 +45,7 @@ final class ClusterMember {
   private final Lease lease;
   private final HoldCauses gate;
   private final Services services;
-  private final Quorum quorum;
+
   private final List<Runnable> onViewChange = new ArrayList<>();
   private final List<Runnable> waiters = new ArrayList<>();
   private final CompletableFuture<JoinResult> joined = new CompletableFuture<>();
@@ -67,7 +67,6 @@ final class ClusterMember {
     this.gate = new HoldCauses(ports.listener());
     this.heartbeat = settings.heartbeat();
     this.services = new Services(this);
-    this.quorum = new Quorum(this);
   }
 
   private void bug(Throwable thrown) {
@@ -466,10 +465,6 @@ final class ClusterMember {
     return services;
   }
 
-  Quorum quorum() {
-    return quorum;
-  }
-
   /** Callable from anywhere. */
   Lease lease() {
     return lease;
@@ -553,7 +548,7 @@ final class ClusterMember {
   CompletableFuture<Outcome<Long>> change(UnaryOperator<View> change) {
     return attempt(now -> {
       View next = change.apply(now);
-      return new Attempt<>(next, List.of(), next.epoch());
+      return new Attempt<>(next, next.epoch());
     });
   }
 

@@ -5,6 +5,7 @@ import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
 import java.util.Optional;
+import java.util.function.Consumer;
 
 /**
  * Whether the cluster requires fencing, as this node knows it: then no death is sure before a node
@@ -18,27 +19,24 @@ import java.util.Optional;
  */
 final class Fencing {
 
-  /** What the node hears. */
-  interface Listener {
-    /** The rule is known (again). */
-    void known();
-
-    /** The entry cannot be used. */
-    void broken(String why);
-  }
-
   private final Store store;
   private final OwnLoop loop;
-  private final Listener listener;
+  private final Runnable onKnown;
+  private final Consumer<String> onBroken;
   private Optional<Entry> entry = Optional.empty();
   private boolean required;
   private boolean stale = true;
   private boolean reading;
 
-  Fencing(Store store, OwnLoop loop, Listener listener) {
+  /**
+   * @param onKnown called when the rule is known (again)
+   * @param onBroken called with the reason if the entry cannot be used
+   */
+  Fencing(Store store, OwnLoop loop, Runnable onKnown, Consumer<String> onBroken) {
     this.store = store;
     this.loop = loop;
-    this.listener = listener;
+    this.onKnown = onKnown;
+    this.onBroken = onBroken;
   }
 
   /** Somebody changed the entry, or may have. */
@@ -74,11 +72,11 @@ final class Fencing {
               && FencingRecord.decode(MembershipZnodes.FENCING, found.get().data()).required();
     } catch (UnreadableRecordException e) {
       stale = true;
-      listener.broken(e.getMessage());
+      onBroken.accept(e.getMessage());
       return;
     }
     entry = found;
-    listener.known();
+    onKnown.run();
   }
 
   boolean isKnown() {

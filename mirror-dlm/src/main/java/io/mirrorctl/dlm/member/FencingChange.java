@@ -18,12 +18,12 @@ record FencingChange(ClusterMember member, boolean required) {
   Attempt<ServiceResult> attempt(View now) {
     Fencing fencing = member.link().fencing();
     if (!fencing.isKnown()) {
-      return nothing(
+      return new Attempt<>(
           now, new ServiceResult.Transient("whether fencing is required is not known yet"));
     }
     String rule = required ? "fencing is required" : "fencing is not required";
     if (fencing.isRequired() == required) {
-      return nothing(now, new ServiceResult.Done(now.epoch(), rule + ", as before"));
+      return new Attempt<>(now, new ServiceResult.Done(now.epoch(), rule + ", as before"));
     }
     Optional<ServiceResult> obstacle =
         member
@@ -31,17 +31,13 @@ record FencingChange(ClusterMember member, boolean required) {
             .unsettled(now)
             .or(() -> required ? Optional.empty() : unfenced(now).or(() -> agents(now)));
     if (obstacle.isPresent()) {
-      return nothing(now, obstacle.get());
+      return new Attempt<>(now, obstacle.get());
     }
     View next = Regroup.begin(now, Set.of(), Optional.empty(), rule + " from now on");
     return new Attempt<>(
         next,
         List.of(fencing.change(required)),
         new ServiceResult.Done(next.epoch(), rule + " from now on"));
-  }
-
-  private static Attempt<ServiceResult> nothing(View now, ServiceResult answer) {
-    return new Attempt<>(now, List.of(), answer);
   }
 
   /** What came of it. */

@@ -6,7 +6,15 @@ import java.time.Duration;
 public sealed interface JoinResult {
 
   /** How a program can end with it. */
-  Status status();
+  default Status status() {
+    return switch (this) {
+      case Joined _ -> Status.JOINED;
+      case Already _ -> Status.ALREADY;
+      case Timeout _ -> Status.TIMEOUT;
+      case Transient _ -> Status.TRANSIENT;
+      case Fault _ -> Status.FAULT;
+    };
+  }
 
   /** The case at hand, for people. */
   String text();
@@ -18,10 +26,6 @@ public sealed interface JoinResult {
    */
   record Joined(Incarnation self, ClusterInfo cluster, Duration sessionTimeout)
       implements JoinResult {
-    @Override
-    public Status status() {
-      return Status.JOINED;
-    }
 
     @Override
     public String text() {
@@ -30,40 +34,20 @@ public sealed interface JoinResult {
   }
 
   /** This membership has joined, or is about to; nothing was done. */
-  record Already(String text) implements JoinResult {
-    @Override
-    public Status status() {
-      return Status.ALREADY;
-    }
-  }
+  record Already(String text) implements JoinResult {}
 
   /** The time was over; the node is not a member. The text says what was waited for. */
-  record Timeout(String text) implements JoinResult {
-    @Override
-    public Status status() {
-      return Status.TIMEOUT;
-    }
-  }
+  record Timeout(String text) implements JoinResult {}
 
   /**
    * The servers or the session failed, or there was no session to be had in the time for the join;
    * another try may succeed.
    */
-  record Transient(String text) implements JoinResult {
-    @Override
-    public Status status() {
-      return Status.TRANSIENT;
-    }
-  }
+  record Transient(String text) implements JoinResult {}
 
   /**
    * This node must not join as it is, or the servers will not have it: another try will fail in the
    * same way.
    */
-  record Fault(String text) implements JoinResult {
-    @Override
-    public Status status() {
-      return Status.FAULT;
-    }
-  }
+  record Fault(String text) implements JoinResult {}
 }

@@ -324,30 +324,30 @@ final class Joining {
     Optional<ViewMember> self =
         now.node(settings.node()).filter(m -> m.session() == link.store().sessionId());
     if (self.isPresent()) {
-      return nothing(now, new Step.In(self.get().id()));
+      return new Attempt<>(now, new Step.In(self.get().id()));
     }
     if (!link.fencing().isKnown()) {
-      return nothing(now, new Step.Wait("the cluster's rule for fencing"));
+      return new Attempt<>(now, new Step.Wait("the cluster's rule for fencing"));
     }
     Peers peers = link.peers();
     Set<Incarnation> sure = link.deaths().sure(now);
     View marked = link.deaths().marked(now);
     if (!marked.equals(now)) {
-      return new Attempt<>(marked, List.of(), new Step.Marked());
+      return new Attempt<>(marked, new Step.Marked());
     }
     List<Incarnation> others = new ArrayList<>(now.active());
     others.removeAll(sure);
     boolean alone = others.stream().allMatch(peers::isAway);
     if (!alone) {
       if (!cluster.heartbeat().equals(heartbeat)) {
-        return nothing(now, new Step.Again());
+        return new Attempt<>(now, new Step.Again());
       }
       List<String> mismatches = cluster.mismatches(settings);
       if (!mismatches.isEmpty()) {
         String differs = String.join("; ", mismatches);
         boolean oneLives =
             others.stream().anyMatch(id -> !peers.isAway(id) && peers.hasRenewed(id));
-        return nothing(
+        return new Attempt<>(
             now,
             oneLives
                 ? new Step.Fault(differs)
@@ -358,7 +358,7 @@ final class Joining {
     Optional<Incarnation> same =
         others.stream().filter(id -> id.node() == settings.node()).findFirst();
     if (same.isPresent() && !peers.isAway(same.get())) {
-      return nothing(
+      return new Attempt<>(
           now,
           peers.hasRenewed(same.get())
               ? new Step.Fault(
@@ -370,7 +370,7 @@ final class Joining {
     for (ViewMember member : link.deaths().pending(now)) {
       boolean quiet = member.state() == ViewMember.State.QUIET;
       if (!sure.contains(member.id()) && (alone || !quiet || isSameNumber(member))) {
-        return nothing(
+        return new Attempt<>(
             now,
             new Step.Wait(member.id() + ": " + link.deaths().waiting(member).orElse("it is away")));
       }
@@ -380,10 +380,6 @@ final class Joining {
 
   private boolean isSameNumber(ViewMember member) {
     return member.id().node() == settings.node();
-  }
-
-  private static Attempt<Step> nothing(View now, Step why) {
-    return new Attempt<>(now, List.of(), why);
   }
 
   private Attempt<Step> enter(View now, Set<Incarnation> dead, boolean first) {

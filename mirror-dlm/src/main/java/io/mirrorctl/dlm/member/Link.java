@@ -40,44 +40,9 @@ final class Link {
     this.loop = loop;
     this.events = events;
     peers = new Peers(store, loop, ports.env().ticker(), this::peersChanged);
-    fencing =
-        new Fencing(
-            store,
-            loop,
-            new Fencing.Listener() {
-              @Override
-              public void known() {
-                peersChanged();
-              }
-
-              @Override
-              public void broken(String why) {
-                if (!closed) {
-                  events.viewBroken(why);
-                }
-              }
-            });
+    fencing = new Fencing(store, loop, this::peersChanged, this::broken);
     deaths = new Deaths(store, peers, fencing, ports, loop, settings, this::peersChanged);
-    view =
-        new ViewEntry(
-            store,
-            loop,
-            new ViewEntry.Listener() {
-              @Override
-              public void changed(View newer) {
-                peers.follow(newer);
-                if (!closed) {
-                  events.viewChanged(newer);
-                }
-              }
-
-              @Override
-              public void broken(String why) {
-                if (!closed) {
-                  events.viewBroken(why);
-                }
-              }
-            });
+    view = new ViewEntry(store, loop, this::viewChanged, this::broken);
     store.onSession(this::session);
   }
 
@@ -159,6 +124,19 @@ final class Link {
       fencing.touched();
     } else {
       peers.told(change);
+    }
+  }
+
+  private void viewChanged(View newer) {
+    peers.follow(newer);
+    if (!closed) {
+      events.viewChanged(newer);
+    }
+  }
+
+  private void broken(String why) {
+    if (!closed) {
+      events.viewBroken(why);
     }
   }
 

@@ -11,6 +11,7 @@ import java.util.function.Supplier;
 final class LoopMembership implements Membership {
   private final ClusterMember member;
   private final OwnLoop loop;
+  private final Quorum quorum;
 
   /** Nothing of it happens on the loop any more, which may be closed. */
   private volatile boolean rests;
@@ -18,6 +19,7 @@ final class LoopMembership implements Membership {
   LoopMembership(ClusterMember member) {
     this.member = member;
     this.loop = member.loop();
+    this.quorum = new Quorum(member);
   }
 
   private <R> CompletableFuture<R> asked(Supplier<CompletableFuture<R>> service) {
@@ -105,17 +107,17 @@ final class LoopMembership implements Membership {
 
   @Override
   public CompletableFuture<QuorumResult> arbitrationWinner(Wait wait) {
-    return asked(() -> member.quorum().winner(wait));
+    return asked(() -> quorum.winner(wait));
   }
 
   @Override
   public CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait) {
-    return askedNow(() -> member.quorum().set(node, wait));
+    return askedNow(() -> quorum.set(node, wait));
   }
 
   @Override
   public CompletableFuture<QuorumResult> giveUpQuorum(Wait wait) {
-    return askedNow(() -> member.quorum().giveUp(wait));
+    return askedNow(() -> quorum.giveUp(wait));
   }
 
   @Override

@@ -20,13 +20,9 @@ final class OwnLoop implements Executor {
     this.bug = bug;
   }
 
-  /** Runs the task here and now if this is the loop, else as soon as it comes to it. */
+  /** As {@link Loop#hop}. */
   void hop(Runnable task) {
-    if (loop.isCurrent()) {
-      run(task);
-    } else {
-      execute(task);
-    }
+    loop.hop(() -> run(task));
   }
 
   @Override

@@ -4,7 +4,6 @@ import io.mirrorctl.dlm.member.ClusterMember.Phase;
 import io.mirrorctl.dlm.member.Membership.Wait;
 import io.mirrorctl.dlm.member.ViewEntry.Attempt;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
-import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -109,16 +108,12 @@ final class Quorum {
   }
 
   private static Attempt<Optional<QuorumResult>> answer(View now, QuorumResult answer) {
-    return new Attempt<>(now, List.of(), Optional.of(answer));
-  }
-
-  private static QuorumResult otherwise(Optional<Incarnation> chosen, String text) {
-    return new QuorumResult.Otherwise(chosen, text);
+    return new Attempt<>(now, Optional.of(answer));
   }
 
   private Attempt<Optional<QuorumResult>> set(View now, int node, View asked) {
     if (!now.stable()) {
-      return new Attempt<>(now, List.of(), Optional.empty());
+      return new Attempt<>(now, Optional.empty());
     }
     Optional<ViewMember> target = now.node(node).filter(m -> m.state() == ViewMember.State.UP);
     if (target.isEmpty()) {
@@ -133,17 +128,17 @@ final class Quorum {
     if (winner.isPresent() && !winner.equals(wanted)) {
       return answer(
           now,
-          otherwise(
+          new QuorumResult.Otherwise(
               winner, "%s won the arbitration of epoch %d".formatted(winner.get(), now.epoch())));
     }
     if (now.owner().isPresent() && !now.owner().equals(member.self()) && winner.isEmpty()) {
       return answer(
           now,
-          otherwise(
+          new QuorumResult.Otherwise(
               now.owner(), "%s owns the quorum and can hand it on".formatted(now.owner().get())));
     }
     return new Attempt<>(
-        now.ownedBy(wanted), List.of(), Optional.of(new QuorumResult.Chosen(wanted, now.epoch())));
+        now.ownedBy(wanted), Optional.of(new QuorumResult.Chosen(wanted, now.epoch())));
   }
 
   private Attempt<Optional<QuorumResult>> giveUp(View now, AtomicBoolean tried) {
@@ -151,12 +146,12 @@ final class Quorum {
       return answer(now, new QuorumResult.Chosen(Optional.empty(), now.epoch()));
     }
     if (!now.stable()) {
-      return new Attempt<>(now, List.of(), Optional.empty());
+      return new Attempt<>(now, Optional.empty());
     }
     if (!now.owner().equals(member.self())) {
       return answer(
           now,
-          otherwise(
+          new QuorumResult.Otherwise(
               now.owner(),
               now.owner()
                   .map(owner -> owner + " owns the quorum, not this node")
@@ -165,7 +160,6 @@ final class Quorum {
     tried.set(true);
     return new Attempt<>(
         now.ownedBy(Optional.empty()),
-        List.of(),
         Optional.of(new QuorumResult.Chosen(Optional.empty(), now.epoch())));
   }
 }

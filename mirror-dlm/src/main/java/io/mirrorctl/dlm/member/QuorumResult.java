@@ -6,7 +6,14 @@ import java.util.Optional;
 public sealed interface QuorumResult {
 
   /** How a program can end with it. */
-  Status status();
+  default Status status() {
+    return switch (this) {
+      case Chosen _ -> Status.DONE;
+      case Otherwise _ -> Status.OTHERWISE;
+      case NotMember _ -> Status.NOT_MEMBER;
+      case Transient _ -> Status.TRANSIENT;
+    };
+  }
 
   /** The case at hand, for people. */
   String text();
@@ -18,10 +25,6 @@ public sealed interface QuorumResult {
    * @param epoch of the regroup that it goes with
    */
   record Chosen(Optional<Incarnation> node, long epoch) implements QuorumResult {
-    @Override
-    public Status status() {
-      return Status.DONE;
-    }
 
     @Override
     public String text() {
@@ -34,26 +37,11 @@ public sealed interface QuorumResult {
    *
    * @param chosen the node that was chosen; empty while a regroup has not chosen yet
    */
-  record Otherwise(Optional<Incarnation> chosen, String text) implements QuorumResult {
-    @Override
-    public Status status() {
-      return Status.OTHERWISE;
-    }
-  }
+  record Otherwise(Optional<Incarnation> chosen, String text) implements QuorumResult {}
 
   /** The node that asks, or the one asked about, is not a member. */
-  record NotMember(String text) implements QuorumResult {
-    @Override
-    public Status status() {
-      return Status.NOT_MEMBER;
-    }
-  }
+  record NotMember(String text) implements QuorumResult {}
 
   /** The servers do not answer at the moment; nothing is known about what was asked. */
-  record Transient(String text) implements QuorumResult {
-    @Override
-    public Status status() {
-      return Status.TRANSIENT;
-    }
-  }
+  record Transient(String text) implements QuorumResult {}
 }

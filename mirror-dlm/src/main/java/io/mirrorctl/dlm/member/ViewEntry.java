@@ -13,6 +13,7 @@ import java.util.Deque;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
@@ -31,7 +32,13 @@ final class ViewEntry {
    * @param guards further parts of the commit, before the view's
    * @param answer for the caller, once it is done or there was nothing to do
    */
-  record Attempt<R>(View next, List<Op> guards, R answer) {}
+  record Attempt<R>(View next, List<Op> guards, R answer) {
+
+    /** Without further parts. */
+    Attempt(View next, R answer) {
+      this(next, List.of(), answer);
+    }
+  }
 
   /** What became of a change. */
   sealed interface Outcome<R> {
@@ -44,15 +51,6 @@ final class ViewEntry {
     record Over<R>() implements Outcome<R> {}
   }
 
-  /** What the node hears. */
-  interface Listener {
-    /** There is another view. */
-    void changed(View view);
-
-    /** The entry cannot be used. */
-    void broken(String why);
-  }
-
   /**
    * @param surely whether also an attempt that changes nothing is one commit, so that no other view
    *     has followed the one it goes by
@@ -62,7 +60,8 @@ final class ViewEntry {
 
   private final Store store;
   private final OwnLoop loop;
-  private final Listener listener;
+  private final Consumer<View> onChange;
+  private final Consumer<String> onBroken;
   private final Deque<Request<?>> requests = new ArrayDeque<>();
   private View view = View.EMPTY;
   private int version;
@@ -70,10 +69,15 @@ final class ViewEntry {
   private boolean busy;
   private boolean closed;
 
-  ViewEntry(Store store, OwnLoop loop, Listener listener) {
+  /**
+   * @param onChange called when there is another view
+   * @param onBroken called with the reason if the entry cannot be used
+   */
+  ViewEntry(Store store, OwnLoop loop, Consumer<View> onChange, Consumer<String> onBroken) {
     this.store = store;
     this.loop = loop;
-    this.listener = listener;
+    this.onChange = onChange;
+    this.onBroken = onBroken;
   }
 
   View view() {
@@ -97,7 +101,7 @@ final class ViewEntry {
 
   /** Complete when the view is known as it was when this was called, or a later one. */
   CompletableFuture<Outcome<Long>> catchUp() {
-    return ask(now -> new Attempt<>(now, List.of(), now.epoch()), true);
+    return ask(now -> new Attempt<>(now, now.epoch()), true);
   }
 
   private <R> CompletableFuture<Outcome<R>> ask(Function<View, Attempt<R>> change, boolean surely) {
@@ -164,13 +168,13 @@ final class ViewEntry {
     view = newer;
     version = itsVersion;
     if (differs) {
-      listener.changed(newer);
+      onChange.accept(newer);
     }
   }
 
   private void broken(String why) {
     close();
-    listener.broken(why);
+    onBroken.accept(why);
   }
 
   private <R> void attempt(Request<R> request) {

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import java.time.Duration;
+import java.util.Locale;
 import java.util.Optional;
 
 /**
@@ -39,14 +40,7 @@ record ViewMember(
     HALTED;
 
     String word() {
-      return switch (this) {
-        case JOINING -> "joining";
-        case UP -> "up";
-        case STOPPING -> "stopping";
-        case QUIET -> "quiet";
-        case LEFT -> "left";
-        case HALTED -> "halted";
-      };
+      return name().toLowerCase(Locale.ROOT);
     }
   }
 

@@ -115,7 +115,7 @@ public final class ChannelBinding {
     var _ =
         membership
             .eject(victim, Membership.Vouch.NO, reason)
-            .thenAccept(result -> onLoop(() -> asked(slot, victim, reason, result)));
+            .thenAccept(result -> node.loop().hop(() -> asked(slot, victim, reason, result)));
   }
 
   private void asked(int slot, Incarnation victim, String reason, ServiceResult result) {
@@ -137,14 +137,6 @@ public final class ChannelBinding {
 
   private String name() {
     return channel().lockspace().name();
-  }
-
-  private void onLoop(Runnable task) {
-    if (node.loop().isCurrent()) {
-      task.run();
-    } else {
-      node.loop().execute(task);
-    }
   }
 
   /** What the channel has to say. */

@@ -43,14 +43,7 @@ final class LockspaceLocks implements ChannelLocks {
 
   @Override
   public Set<Integer> members() {
-    var members = new TreeSet<Integer>();
-    List<SlotState> slots = lockspace.view().slots();
-    for (int slot = 0; slot < slots.size(); slot++) {
-      if (slots.get(slot) instanceof SlotState.Member) {
-        members.add(slot);
-      }
-    }
-    return members;
+    return lockspace.view().slotsIn(SlotState.Member.class).keySet();
   }
 
   @Override

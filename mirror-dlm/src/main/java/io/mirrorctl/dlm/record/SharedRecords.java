@@ -2,7 +2,6 @@ package io.mirrorctl.dlm.record;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
-import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
@@ -21,6 +20,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 
 /**
  * Records of one kind, which the nodes of a cluster share: texts of at most {@link #MOST_BYTES}, by
@@ -162,18 +162,14 @@ public final class SharedRecords {
       commit(List.of(node.standing().check(), change), this::answered);
     }
 
-    private interface Answered {
-      void with(CommitResult result);
-    }
-
-    private void commit(List<Op> ops, Answered then) {
+    private void commit(List<Op> ops, Consumer<CommitResult> then) {
       var _ =
           node.store()
               .commit(ops)
               .whenComplete((result, failure) -> {
                 if (failure == null) {
-                  then.with(result);
-                } else if (isUnknown(failure)) {
+                  then.accept(result);
+                } else if (OutcomeUnknownException.isIn(failure)) {
                   // once a later commit is answered, this one does not come any more
                   mayBeDone = true;
                   var _ = node.loop().after(PAUSE, this::ask);
@@ -181,11 +177,6 @@ public final class SharedRecords {
                   outcome.completeExceptionally(failure);
                 }
               });
-    }
-
-    private static boolean isUnknown(Throwable failure) {
-      return Throwables.getCausalChain(failure).stream()
-          .anyMatch(OutcomeUnknownException.class::isInstance);
     }
 
     private void answered(CommitResult result) {

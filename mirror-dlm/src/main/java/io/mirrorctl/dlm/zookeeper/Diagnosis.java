@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static java.util.stream.Collectors.joining;
 
+import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import java.io.EOFException;
@@ -151,7 +152,7 @@ final class Diagnosis {
   }
 
   private String reason(IOException failure) {
-    Throwable first = innermostOf(failure);
+    Throwable first = Throwables.getRootCause(failure);
     String words = innermost(failure);
     if (first instanceof CertPathBuilderException) {
       return "no authority in %s has signed its certificate"
@@ -226,7 +227,7 @@ final class Diagnosis {
 
   /** A handshake that was only cut off may succeed the next time. */
   private static Server server(IOException e) {
-    Throwable first = innermostOf(e);
+    Throwable first = Throwables.getRootCause(e);
     return first instanceof SSLException || first instanceof GeneralSecurityException
         ? Server.DISTRUST
         : Server.AWAY;
@@ -272,15 +273,7 @@ final class Diagnosis {
 
   /** What went wrong first. */
   static String innermost(Throwable e) {
-    Throwable first = innermostOf(e);
+    Throwable first = Throwables.getRootCause(e);
     return first.getMessage() == null ? first.toString() : first.getMessage();
-  }
-
-  private static Throwable innermostOf(Throwable e) {
-    Throwable cause = e;
-    while (cause.getCause() != null) {
-      cause = cause.getCause();
-    }
-    return cause;
   }
 }

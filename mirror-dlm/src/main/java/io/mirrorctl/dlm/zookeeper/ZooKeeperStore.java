@@ -150,14 +150,6 @@ public final class ZooKeeperStore implements Store {
     listeners.add(listener);
   }
 
-  private void onLoop(Runnable task) {
-    if (loop.isCurrent()) {
-      task.run();
-    } else {
-      loop.execute(task);
-    }
-  }
-
   // requests
 
   @Override
@@ -202,7 +194,7 @@ public final class ZooKeeperStore implements Store {
     StorePath.any(path);
     var watch = new PlacedWatch(path, depth, onChange);
     var asked = new Asked<Watch>("watch on " + path);
-    onLoop(() -> watches.add(path, depth, watch.told));
+    loop.hop(() -> watches.add(path, depth, watch.told));
     return repeat(
         asked,
         0,
@@ -232,12 +224,12 @@ public final class ZooKeeperStore implements Store {
     @Override
     public void close() {
       removed = true;
-      onLoop(() -> watches.remove(path, depth, told));
+      loop.hop(() -> watches.remove(path, depth, told));
     }
   }
 
   private <T> CompletableFuture<T> repeat(Asked<T> asked, int reading, Runnable request) {
-    onLoop(() -> {
+    loop.hop(() -> {
       count(0, reading, 0);
       if (state == State.OVER) {
         asked.fail(lost(asked.what));
@@ -255,7 +247,7 @@ public final class ZooKeeperStore implements Store {
   public CompletableFuture<CommitResult> commit(List<Op> ops) {
     List<Op> parts = Op.checked(ops);
     var asked = new Asked<CommitResult>("commit on " + parts.getFirst().path());
-    onLoop(() -> {
+    loop.hop(() -> {
       count(1, 0, 0);
       switch (state) {
         case OVER -> asked.fail(lost(asked.what));
@@ -455,7 +447,7 @@ public final class ZooKeeperStore implements Store {
 
   @Override
   public void close() {
-    onLoop(() -> {
+    loop.hop(() -> {
       closed = true;
       if (state != State.OVER) {
         state = State.OVER;
