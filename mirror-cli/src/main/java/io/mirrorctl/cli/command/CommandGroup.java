@@ -2,6 +2,34 @@ package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.cli.attach.AttachCommand;
+import io.mirrorctl.cli.attach.DetachCommand;
+import io.mirrorctl.cli.bench.BenchCommand;
+import io.mirrorctl.cli.command.array.ArrayCommands;
+import io.mirrorctl.cli.command.array.AssembleCommand;
+import io.mirrorctl.cli.command.array.CheckCommand;
+import io.mirrorctl.cli.command.array.CreateCommand;
+import io.mirrorctl.cli.command.array.GrowCommand;
+import io.mirrorctl.cli.command.array.MemberCommands;
+import io.mirrorctl.cli.command.array.RepairCommand;
+import io.mirrorctl.cli.command.array.StatusCommand;
+import io.mirrorctl.cli.command.cluster.ClusterCommands;
+import io.mirrorctl.cli.command.cluster.NodesCommand;
+import io.mirrorctl.cli.command.disk.CompareCommand;
+import io.mirrorctl.cli.command.disk.ExamineBitmapCommand;
+import io.mirrorctl.cli.command.disk.ExamineCommand;
+import io.mirrorctl.cli.command.disk.ZeroSuperblockCommand;
+import io.mirrorctl.cli.command.server.ConfigCommand;
+import io.mirrorctl.cli.command.server.NodeCommand;
+import io.mirrorctl.cli.command.server.ServeDiskCommand;
+import io.mirrorctl.cli.command.target.HaCommand;
+import io.mirrorctl.cli.command.target.TargetCommand;
+import io.mirrorctl.cli.command.watch.LocksCommand;
+import io.mirrorctl.cli.command.watch.MonitorCommand;
+import io.mirrorctl.cli.command.watch.WhyCommand;
+import io.mirrorctl.cli.demo.DemoCommand;
+import io.mirrorctl.cli.simulate.SimulateCommand;
+import io.mirrorctl.cli.soak.SoakCommand;
 import java.util.Arrays;
 import java.util.List;
 import picocli.CommandLine.Command;
@@ -14,23 +42,23 @@ enum CommandGroup {
       "Arrays",
       CreateCommand.class,
       AssembleCommand.class,
-      StopCommand.class,
+      ArrayCommands.Stop.class,
       StatusCommand.class,
-      DetailCommand.class,
+      ArrayCommands.Detail.class,
       GrowCommand.class,
       CheckCommand.class,
       RepairCommand.class,
-      SyncCommand.class,
-      WaitCommand.class),
+      ArrayCommands.Sync.class,
+      ArrayCommands.Wait.class),
   USE("Use an array on this host", AttachCommand.class, DetachCommand.class),
   DISKS(
       "Disks of an array",
-      AddCommand.class,
-      ReAddCommand.class,
-      ReplaceCommand.class,
-      FailCommand.class,
-      RemoveCommand.class,
-      ConfirmCommand.class),
+      MemberCommands.Add.class,
+      MemberCommands.ReAdd.class,
+      MemberCommands.Replace.class,
+      MemberCommands.Fail.class,
+      MemberCommands.Remove.class,
+      MemberCommands.Confirm.class),
   METADATA(
       "What is on a disk, without a node",
       ExamineCommand.class,
@@ -47,14 +75,14 @@ enum CommandGroup {
   CLUSTER(
       "Cluster",
       NodesCommand.class,
-      MembersCommand.class,
-      EjectCommand.class,
-      LeaveCommand.class,
-      RegroupCommand.class,
-      QuorumOwnerCommand.class),
+      NodesCommand.Members.class,
+      ClusterCommands.Eject.class,
+      ClusterCommands.Leave.class,
+      ClusterCommands.Regroup.class,
+      ClusterCommands.QuorumOwner.class),
   WATCH("See what happens, and why", MonitorCommand.class, WhyCommand.class, LocksCommand.class),
   PROVE("Measure and test", BenchCommand.class, SoakCommand.class, SimulateCommand.class),
-  SHELL("Help", HelpCommand.class, CompletionCommand.class, CompletionWordsCommand.class);
+  SHELL("Help", HelpCommand.class, CompletionCommand.class, CompletionCommand.Words.class);
 
   private static final int NAME_COLUMNS = 17;
 

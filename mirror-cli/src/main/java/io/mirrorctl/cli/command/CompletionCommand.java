@@ -1,8 +1,16 @@
 package io.mirrorctl.cli.command;
 
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
+import java.util.Optional;
+import java.util.stream.Stream;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
@@ -29,12 +37,55 @@ final class CompletionCommand extends Subcommand {
   private Shell shell;
 
   @Override
-  ExitCode run(Console console) throws IOException {
+  protected ExitCode run(Console console) throws IOException {
     if (shell == Shell.zsh) {
       console.out().print("autoload -U +X compinit && compinit\n");
     }
     console.out().print(new CompletionScript(Mirrorctl.commandLine()).text());
     console.out().flush();
     return ExitCode.DONE;
+  }
+
+  @Command(
+      name = "completion-words",
+      hidden = true,
+      description = "For the script of completion: print names that the node knows, one a line.")
+  static final class Words extends NodeSubcommand {
+    /** What there are names of. */
+    enum Kind {
+      arrays,
+      disks,
+      nodes
+    }
+
+    @Parameters(index = "0", paramLabel = "KIND", description = "${COMPLETION-CANDIDATES}")
+    private Kind kind;
+
+    @Parameters(
+        index = "1",
+        arity = "0..1",
+        paramLabel = "ARRAY",
+        description = "Whose disks; without it nobody's.")
+    private Optional<String> array;
+
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      words().forEach(console.out()::println);
+      console.out().flush();
+      return ExitCode.DONE;
+    }
+
+    private Stream<String> words() throws IOException, InterruptedException {
+      return switch (kind) {
+        case arrays -> node().status().stream().map(ArraySummary::name);
+        case disks ->
+            array.isEmpty()
+                ? Stream.of()
+                : node().ask(new NodeRequest.Detail(array(array.get()))).members().stream()
+                    .map(ArrayDetail.Member::path);
+        case nodes ->
+            node().ask(new NodeRequest.Members()).nodes().stream().map(ClusterMembers.Member::name);
+      };
+    }
   }
 }

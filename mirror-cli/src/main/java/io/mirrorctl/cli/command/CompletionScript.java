@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.toCollection;
 
 import com.google.common.collect.ImmutableSet;
 import com.google.common.io.Resources;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
 import java.io.IOException;
 import java.util.Collection;
 import java.util.List;

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command;
 
+import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -22,7 +23,7 @@ final class HelpCommand extends Subcommand {
   private Optional<String> topic;
 
   @Override
-  ExitCode run(Console console) throws IOException {
+  protected ExitCode run(Console console) throws IOException {
     CommandLine all = spec().root().commandLine();
     if (topic.isEmpty()) {
       all.usage(console.out());

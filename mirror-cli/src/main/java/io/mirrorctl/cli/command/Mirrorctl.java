@@ -1,6 +1,8 @@
 package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Format;
 import io.mirrorctl.node.answer.ExitCode;
@@ -36,7 +38,7 @@ import picocli.CommandLine.Spec;
       "mirrorctl help TOPIC explains bitmaps, slots, fencing and more; mirrorctl help lists all"
           + " topics."
     })
-public final class Mirrorctl implements Callable<Integer> {
+public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   private static final ImmutableList<Class<?>> COMMANDS = CommandGroup.all();
 
   @Option(
@@ -116,7 +118,7 @@ public final class Mirrorctl implements Callable<Integer> {
       if (root.debug) {
         System.setProperty("mirrorctl.log", "debug"); // before the first logger is made
       }
-      GroupSocket.handDown(parsed);
+      GroupCommand.handDown(parsed);
       return new CommandLine.RunLast().execute(parsed);
     });
     return commandLine;
@@ -127,7 +129,13 @@ public final class Mirrorctl implements Callable<Integer> {
     throw new ParameterException(spec.commandLine(), "no command given");
   }
 
-  Console console(CommandLine commandLine) {
+  @Override
+  public CommandLine parserOf(String... arguments) {
+    return commandLineFor(arguments);
+  }
+
+  @Override
+  public Console console(CommandLine commandLine) {
     Format format = json ? Format.JSON : export ? Format.EXPORT : Format.TEXT;
     return new Console(
         commandLine.getOut(),

@@ -1,7 +1,10 @@
 package io.mirrorctl.cli.command;
 
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.cli.command.base.Guess;
 import io.mirrorctl.node.answer.ByteSize;
 import java.util.Optional;
+import java.util.Set;
 import picocli.CommandLine;
 import picocli.CommandLine.ITypeConverter;
 import picocli.CommandLine.ParameterException;
@@ -10,6 +13,17 @@ import picocli.CommandLine.UnmatchedArgumentException;
 
 /** What is wrong with a command line, and what to do, for people. */
 final class Misuse {
+  /** What other programs call a command. */
+  private static final ImmutableMap<String, String> ELSEWHERE =
+      ImmutableMap.of(
+          "list", "status",
+          "ls", "status",
+          "show", "detail",
+          "info", "detail",
+          "start", "assemble",
+          "mount", "attach",
+          "events", "monitor");
+
   private Misuse() {}
 
   /** Has values of the wrong kind named without the words of Java. */
@@ -42,7 +56,7 @@ final class Misuse {
     if (!(e instanceof UnmatchedArgumentException unmatched)) {
       return "%s; see %s --help".formatted(e.getMessage().replaceFirst("^Error: ", ""), command);
     }
-    Optional<String> guess = Guess.of(unmatched);
+    Optional<String> guess = guess(unmatched);
     return "%s; %s"
         .formatted(
             problem(unmatched),
@@ -58,5 +72,21 @@ final class Misuse {
           : "no option " + typed;
     }
     return beforeCommand ? "no command " + typed : "\"%s\" is one word too many".formatted(typed);
+  }
+
+  /** A command or an option. mdadm's commands are options. */
+  private static Optional<String> guess(UnmatchedArgumentException e) {
+    String typed = e.getUnmatched().getFirst();
+    CommandLine at = e.getCommandLine();
+    Set<String> options = at.getCommandSpec().optionsMap().keySet();
+    if (at.getParent() != null) {
+      return Guess.of(typed, e.isUnknownOption() ? options : at.getSubcommands().keySet());
+    }
+    Set<String> commands = CommandGroup.names();
+    String word = typed.replaceFirst("^--", "");
+    String meant = ELSEWHERE.getOrDefault(word, word);
+    return commands.contains(meant)
+        ? Optional.of("mirrorctl " + meant)
+        : Guess.of(typed, e.isUnknownOption() ? options : commands);
   }
 }

@@ -4,6 +4,10 @@ import static java.util.stream.Collectors.joining;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Streams;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.config.ArrayEntries;
+import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.config.TargetEntries;
 import io.mirrorctl.dlm.member.Ending;
 import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.Status;

@@ -4,8 +4,12 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import java.util.ArrayList;
 import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import org.jspecify.annotations.Nullable;
 
 /**
  * What a command found out, independent of how it is printed. A part has a key for programs, a
@@ -71,7 +75,7 @@ public record Report(ImmutableList<Part> parts) {
     return new Builder();
   }
 
-  /** Collects the parts of a {@link Report}. */
+  /** Collects the parts of a {@link Report}. A value may be optional: an empty one is null. */
   public static final class Builder {
     private final ImmutableList.Builder<Part> parts = ImmutableList.builder();
 
@@ -80,18 +84,24 @@ public record Report(ImmutableList<Part> parts) {
     /** A fact whose value people read as it is. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value) {
-      return field(key, label, value, value == null ? "none" : value.toString());
+      return field(key, label, value, Objects.toString(plain(value), "none"));
     }
 
     /** A fact that people read in other words. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value, String text) {
-      parts.add(new Field(key, label, copyOf(value), text));
+      parts.add(new Field(key, label, plain(value), text));
       return this;
     }
 
-    private static Object copyOf(Object value) {
-      return value instanceof List<?> list ? List.copyOf(new ArrayList<>(list)) : value;
+    private static @Nullable Object plain(@Nullable Object value) {
+      return switch (value) {
+        case Optional<?> optional -> plain(optional.orElse(null));
+        case OptionalInt number -> number.isPresent() ? number.getAsInt() : null;
+        case OptionalLong number -> number.isPresent() ? number.getAsLong() : null;
+        case List<?> list -> List.copyOf(list);
+        case null, default -> value;
+      };
     }
 
     /** A fact for programs only. */
@@ -124,6 +134,18 @@ public record Report(ImmutableList<Part> parts) {
     public Builder group(String key, String title, Report report) {
       parts.add(new Group(key, title, report));
       return this;
+    }
+
+    /** A report inside this one, for programs only. */
+    @CanIgnoreReturnValue
+    public Builder group(String key, Report report) {
+      return group(key, "", report);
+    }
+
+    /** The same; null if there is none. */
+    @CanIgnoreReturnValue
+    public Builder group(String key, Optional<Report> report) {
+      return report.isPresent() ? group(key, report.get()) : data(key, null);
     }
 
     /** Reports of one kind, people see them as a table: the labels of the first are its head. */

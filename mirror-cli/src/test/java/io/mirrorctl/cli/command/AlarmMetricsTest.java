@@ -23,7 +23,7 @@ class AlarmMetricsTest {
         .isSubsetOf(Http.documented("mirrorctl_"));
   }
 
-  /** {@link InsightCommandsTest} asks the same of a running node. */
+  /** {@code InsightCommandsTest} asks the same of a running node. */
   @Test
   void whatANodeDoesNotTellIsMissed() throws IOException {
     String metrics = "mirrorctl_array_state{array=\"m\",state=\"failed\"} 1.0\n";

@@ -11,27 +11,27 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Runs a command in this process as the launcher would in another. */
-final class Cli {
+public final class Cli {
   private Cli() {}
 
   /** What a command left behind. */
-  record Run(int code, String out, String err) {
-    JsonNode json() {
+  public record Run(int code, String out, String err) {
+    public JsonNode json() {
       return JsonMapper.shared().readTree(out);
     }
   }
 
-  static Run run(Object... arguments) {
+  public static Run run(Object... arguments) {
     return run(new StringWriter(), arguments);
   }
 
   /** The same at the node with this control socket. */
-  static Run at(Path socket, Object... arguments) {
+  public static Run at(Path socket, Object... arguments) {
     return run(ObjectArrays.concat(arguments, new Object[] {"--socket", socket}, Object.class));
   }
 
   /** The same when nobody takes what the command prints. */
-  static Run runUnread(Object... arguments) {
+  public static Run runUnread(Object... arguments) {
     Writer closed = Writer.nullWriter();
     try {
       closed.close();

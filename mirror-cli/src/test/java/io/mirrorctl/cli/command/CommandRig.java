@@ -16,7 +16,7 @@ import java.util.Arrays;
 import java.util.List;
 
 /** A node of a cluster in this process, and the commands that are asked of it. */
-final class CommandRig implements AutoCloseable {
+public final class CommandRig implements AutoCloseable {
   private static final long DISK_BYTES = 8 << 20;
 
   /** Outlasts a machine that stands still for 5 s. */
@@ -30,7 +30,7 @@ final class CommandRig implements AutoCloseable {
     this.node = node;
   }
 
-  static CommandRig start(EmbeddedZooKeeper zookeeper, Path directory, String name)
+  public static CommandRig start(EmbeddedZooKeeper zookeeper, Path directory, String name)
       throws IOException, InterruptedException {
     return start(zookeeper, directory, name, name);
   }
@@ -40,17 +40,18 @@ final class CommandRig implements AutoCloseable {
    *
    * @param place under which its sockets are known
    */
-  static CommandRig start(EmbeddedZooKeeper zookeeper, Path directory, String name, String place)
+  public static CommandRig start(
+      EmbeddedZooKeeper zookeeper, Path directory, String name, String place)
       throws IOException, InterruptedException {
     return start(cluster(zookeeper, name), directory, place);
   }
 
   /** How a node of this name joins the cluster. */
-  static ClusterConfig cluster(EmbeddedZooKeeper zookeeper, String name) {
+  public static ClusterConfig cluster(EmbeddedZooKeeper zookeeper, String name) {
     return ClusterConfig.of("c", name, zookeeper.connectString()).withSessionTimeout(SESSION);
   }
 
-  static CommandRig start(ClusterConfig cluster, Path directory, String place)
+  public static CommandRig start(ClusterConfig cluster, Path directory, String place)
       throws IOException, InterruptedException {
     Path own = directory.resolve(place);
     return new CommandRig(
@@ -64,19 +65,20 @@ final class CommandRig implements AutoCloseable {
   }
 
   /** New member files of an array whose members are taken to be equal. */
-  static List<Path> disks(Path directory, BitmapKind kind, String... names) throws IOException {
+  public static List<Path> disks(Path directory, BitmapKind kind, String... names)
+      throws IOException {
     List<Path> files = Arrays.stream(names).map(directory::resolve).toList();
     new NewFiles(files, DISK_BYTES, 64 << 10).make("host:m", kind, "c", 4, Env.system());
     return files;
   }
 
   /** Runs a command against this node. */
-  Cli.Run run(Object... arguments) {
+  public Cli.Run run(Object... arguments) {
     return Cli.at(node.socket().orElseThrow(), arguments);
   }
 
   /** Runs one that must succeed. */
-  Cli.Run done(Object... arguments) {
+  public Cli.Run done(Object... arguments) {
     Cli.Run run = run(arguments);
     if (run.code() != 0) {
       throw new AssertionError(run.err());
@@ -85,11 +87,11 @@ final class CommandRig implements AutoCloseable {
   }
 
   /** The NBD URI of an export. */
-  String uri(String export) {
+  public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("nbd.sock"));
   }
 
-  Node node() {
+  public Node node() {
     return node;
   }
 

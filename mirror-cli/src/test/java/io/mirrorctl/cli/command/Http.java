@@ -14,10 +14,10 @@ import java.util.TreeSet;
 import java.util.regex.Pattern;
 
 /** What a process tells over HTTP. */
-final class Http {
+public final class Http {
   private Http() {}
 
-  static HttpResponse<String> get(HttpAddress address, String path)
+  public static HttpResponse<String> get(HttpAddress address, String path)
       throws IOException, InterruptedException {
     try (HttpClient client = HttpClient.newHttpClient()) {
       return client.send(
@@ -27,7 +27,7 @@ final class Http {
   }
 
   /** The value of the one sample that begins with this. */
-  static double value(String metrics, String sample) {
+  public static double value(String metrics, String sample) {
     return metrics
         .lines()
         .filter(line -> line.startsWith(sample + " "))
@@ -39,7 +39,7 @@ final class Http {
   }
 
   /** The names of all metrics. */
-  static Set<String> names(String metrics) {
+  public static Set<String> names(String metrics) {
     Set<String> names = new TreeSet<>();
     metrics
         .lines()
@@ -49,7 +49,7 @@ final class Http {
   }
 
   /** The names with this prefix that docs/reference/metrics.md has. */
-  static Set<String> documented(String prefix) throws IOException {
+  public static Set<String> documented(String prefix) throws IOException {
     Set<String> names = new TreeSet<>();
     Pattern.compile("`(%s[a-z_]+)`".formatted(prefix))
         .matcher(Files.readString(Path.of("../docs/reference/metrics.md")))

@@ -13,8 +13,8 @@ import java.nio.file.StandardOpenOption;
 import java.util.Arrays;
 
 /** Member files for tests. */
-final class MemberImages {
-  static final int SUPERBLOCK = 4096;
+public final class MemberImages {
+  public static final int SUPERBLOCK = 4096;
   private static final int FEATURE_MAP = 0x08;
   private static final int BBLOG_OFFSET = 0xBC;
   private static final int MAX_DEV = 0xDC;
@@ -23,7 +23,7 @@ final class MemberImages {
   private MemberImages() {}
 
   /** A file of zeroes that takes no space. */
-  static Path sparse(Path file, long bytes) throws IOException {
+  public static Path sparse(Path file, long bytes) throws IOException {
     try (var made = new RandomAccessFile(file.toFile(), "rw")) {
       made.setLength(bytes);
     }
@@ -31,23 +31,23 @@ final class MemberImages {
   }
 
   /** A member that a Linux kernel wrote. */
-  static Path ofKernel(Path file, String fixture, int member) throws IOException {
+  public static Path ofKernel(Path file, String fixture, int member) throws IOException {
     return Files.write(file, new KernelFixture(fixture).image(member));
   }
 
-  static void write(Path file, long offset, byte[] bytes) throws IOException {
+  public static void write(Path file, long offset, byte[] bytes) throws IOException {
     try (var channel = FileChannel.open(file, StandardOpenOption.WRITE)) {
       channel.write(ByteBuffer.wrap(bytes), offset);
     }
   }
 
-  static void fill(Path file, long offset, int length, int value) throws IOException {
+  public static void fill(Path file, long offset, int length, int value) throws IOException {
     byte[] bytes = new byte[length];
     Arrays.fill(bytes, (byte) value);
     write(file, offset, bytes);
   }
 
-  static byte[] read(Path file, long offset, int length) throws IOException {
+  public static byte[] read(Path file, long offset, int length) throws IOException {
     ByteBuffer bytes = ByteBuffer.allocate(length);
     try (var channel = FileChannel.open(file)) {
       channel.read(bytes, offset);
@@ -56,7 +56,7 @@ final class MemberImages {
   }
 
   /** Gives a member a bad-block log with one entry. */
-  static void badBlocks(Path file, long firstSector, int sectors) throws IOException {
+  public static void badBlocks(Path file, long firstSector, int sectors) throws IOException {
     int log = SUPERBLOCK + superblockInt(file, BBLOG_OFFSET) * 512;
     ByteBuffer entries = ByteBuffer.allocate(512).order(ByteOrder.LITTLE_ENDIAN);
     entries.putLong(firstSector << 10 | sectors);
@@ -67,12 +67,12 @@ final class MemberImages {
     changeSuperblock(file, FEATURE_MAP, superblockInt(file, FEATURE_MAP) | BAD_BLOCKS);
   }
 
-  static int superblockInt(Path file, int at) throws IOException {
+  public static int superblockInt(Path file, int at) throws IOException {
     return ByteBuffer.wrap(read(file, SUPERBLOCK + at, 4)).order(ByteOrder.LITTLE_ENDIAN).getInt();
   }
 
   /** Changes an int of the superblock and leaves the checksum wrong. */
-  static void damageSuperblock(Path file, int at, int value) throws IOException {
+  public static void damageSuperblock(Path file, int at, int value) throws IOException {
     write(
         file,
         SUPERBLOCK + at,
@@ -80,7 +80,7 @@ final class MemberImages {
   }
 
   /** Changes an int of the superblock and makes the checksum right again. */
-  static void changeSuperblock(Path file, int at, int value) throws IOException {
+  public static void changeSuperblock(Path file, int at, int value) throws IOException {
     damageSuperblock(file, at, value);
     ByteBuffer block =
         ByteBuffer.wrap(read(file, SUPERBLOCK, SUPERBLOCK)).order(ByteOrder.LITTLE_ENDIAN);

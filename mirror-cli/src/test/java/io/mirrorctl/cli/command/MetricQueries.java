@@ -15,7 +15,7 @@ import tools.jackson.databind.ObjectMapper;
 import tools.jackson.dataformat.yaml.YAMLMapper;
 
 /** What the Grafana board and the alarms under {@code packaging} ask of metrics. */
-final class MetricQueries {
+public final class MetricQueries {
   private static final Path PACKAGING = Path.of("../packaging");
   private static final Pattern SELECTOR = Pattern.compile("(mirrorctl_[a-z_]+)(\\{[^}]*})?");
   private static final Pattern MATCHER = Pattern.compile("([a-z_]+)(?:=|=~|!=|!~)\"([^\"]*)\"");
@@ -32,7 +32,7 @@ final class MetricQueries {
    *
    * @param metrics as a node tells them
    */
-  static Set<String> missing(String metrics) throws IOException {
+  public static Set<String> missing(String metrics) throws IOException {
     Set<String> missing = new TreeSet<>();
     for (JsonNode asking : asking()) {
       String query = asking.get("expr").asString();

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.command.array.GrowCommand;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

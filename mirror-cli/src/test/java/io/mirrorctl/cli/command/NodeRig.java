@@ -20,9 +20,9 @@ import java.util.Arrays;
 import java.util.List;
 
 /** A node in this process, with member files in a directory. */
-final class NodeRig implements AutoCloseable {
-  static final long DISK_BYTES = 8 << 20;
-  static final long CHUNK_BYTES = 64 << 10;
+public final class NodeRig implements AutoCloseable {
+  public static final long DISK_BYTES = 8 << 20;
+  public static final long CHUNK_BYTES = 64 << 10;
 
   private final Path directory;
   private final Node node;
@@ -32,7 +32,7 @@ final class NodeRig implements AutoCloseable {
     this.node = node;
   }
 
-  static NodeRig start(Path directory) throws IOException, InterruptedException {
+  public static NodeRig start(Path directory) throws IOException, InterruptedException {
     Path socket = directory.resolve("node.sock");
     return new NodeRig(
         directory,
@@ -47,7 +47,7 @@ final class NodeRig implements AutoCloseable {
   }
 
   /** An empty file. */
-  Path file(String name, long bytes) throws IOException {
+  public Path file(String name, long bytes) throws IOException {
     Path file = directory.resolve(name);
     try (var out = new RandomAccessFile(file.toFile(), "rw")) {
       out.setLength(bytes);
@@ -56,14 +56,14 @@ final class NodeRig implements AutoCloseable {
   }
 
   /** New member files of an array whose members are taken to be equal. */
-  List<Path> members(BitmapKind kind, String... names) throws IOException {
+  public List<Path> members(BitmapKind kind, String... names) throws IOException {
     List<Path> files = Arrays.stream(names).map(directory::resolve).toList();
     new NewFiles(files, DISK_BYTES, CHUNK_BYTES).make("host:m", kind, "c", 4, Env.system());
     return files;
   }
 
   /** An assembled array m of two members. */
-  List<Path> mirror() throws IOException {
+  public List<Path> mirror() throws IOException {
     List<Path> files = members(BitmapKind.INTERNAL, "a", "b");
     Cli.Run run = run("assemble", "m", files.get(0), files.get(1));
     if (run.code() != 0) {
@@ -73,27 +73,27 @@ final class NodeRig implements AutoCloseable {
   }
 
   /** Changes a byte of a file behind everybody's back. */
-  static void overwrite(Path file, long offset, String text) throws IOException {
+  public static void overwrite(Path file, long offset, String text) throws IOException {
     try (FileChannel channel = FileChannel.open(file, StandardOpenOption.WRITE)) {
       channel.write(ByteBuffer.wrap(text.getBytes(UTF_8)), offset);
     }
   }
 
-  Path socket() {
+  public Path socket() {
     return node.socket().orElseThrow();
   }
 
   /** The NBD URI of an export. */
-  String uri(String export) {
+  public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("nbd.sock"));
   }
 
   /** Runs a command against this node. */
-  Cli.Run run(Object... arguments) {
+  public Cli.Run run(Object... arguments) {
     return Cli.at(socket(), arguments);
   }
 
-  Node node() {
+  public Node node() {
     return node;
   }
 

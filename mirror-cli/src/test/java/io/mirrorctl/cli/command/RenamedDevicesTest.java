@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.command.config.NodeFile;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;

@@ -1,0 +1,105 @@
+package io.mirrorctl.cli.bench;
+
+import com.google.common.io.MoreFiles;
+import com.google.common.io.RecursiveDeleteOption;
+import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "bench",
+    description = {
+      "Measure what mirroring costs on this host.",
+      "It uses a mirror of two new files, and in turn with it one plain file beside them."
+          + " To compare nodes with other NBD servers see docs/evidence.md."
+    })
+public final class BenchCommand extends Subcommand {
+  private static final ByteSize LEAST = new ByteSize(16 << 20);
+
+  @Option(
+      names = "--dir",
+      paramLabel = "DIR",
+      defaultValue = ".",
+      description = "Where the files go, on the disk to be measured (default: this directory).")
+  private Path directory;
+
+  @Option(
+      names = "--size",
+      paramLabel = "SIZE",
+      defaultValue = "256M",
+      description = "Of each of the three files (default: ${DEFAULT-VALUE}).")
+  private ByteSize size;
+
+  @Option(
+      names = "--time",
+      paramLabel = "TIME",
+      defaultValue = "1s",
+      description =
+          "For each kind of request and each of the two, five times (default: ${DEFAULT-VALUE}).")
+  private String time;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (size.isMax() || size.bytes() < LEAST.bytes()) {
+      throw usage("--size %s: from %s on, and no more than there is room for", size, LEAST);
+    }
+    Duration turn = time("--time", time);
+    Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
+    // a signal ends this process, and leaves nobody else to do it
+    Runtime.getRuntime()
+        .addShutdownHook(new Thread(() -> removeLeftover(files), "mirror-bench-cleaner"));
+    try {
+      long bytes = size.bytes() / LEAST.bytes() * LEAST.bytes();
+      List<Bench.Result> results = new Bench(Env.system()).run(files, bytes, turn);
+      console.print(
+          Report.builder()
+              .table("loads", results.stream().map(BenchCommand::row).toList())
+              .build());
+      return ExitCode.DONE;
+    } finally {
+      MoreFiles.deleteRecursively(files, RecursiveDeleteOption.ALLOW_INSECURE);
+    }
+  }
+
+  private static void removeLeftover(Path files) {
+    try {
+      if (Files.exists(files)) {
+        MoreFiles.deleteRecursively(files, RecursiveDeleteOption.ALLOW_INSECURE);
+      }
+    } catch (IOException e) {
+      // it says in its name whose it is
+    }
+  }
+
+  private static Report row(Bench.Result result) {
+    Bench.Load load = result.load();
+    String kind =
+        switch (load.kind()) {
+          case READ -> "read";
+          case WRITE -> "write";
+          case WRITE_AND_FLUSH -> "write and flush";
+        };
+    return Report.builder()
+        .field("request", "Requests", kind)
+        .field("bytes", "Size", load.bytes(), ByteSize.text(load.bytes()))
+        .field("atOnce", "At once", load.atOnce())
+        .field("plainPerSecond", "Plain/s", Math.round(result.plain()))
+        .field("mirrorPerSecond", "Mirror/s", Math.round(result.mirror()))
+        .field(
+            "ratio",
+            "Mirror/plain",
+            Math.round(result.ratio() * 100) / 100.0,
+            "%.2f".formatted(result.ratio()))
+        .build();
+  }
+}

@@ -1,0 +1,222 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.command.base.SyncProgress;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.SyncState;
+import java.util.List;
+import java.util.Locale;
+import java.util.function.Function;
+import java.util.stream.Collectors;
+import org.jspecify.annotations.Nullable;
+
+/** How an array of a node is. */
+final class ArrayReport {
+  private ArrayReport() {}
+
+  /**
+   * An array in full.
+   *
+   * @param more what else is known of it
+   */
+  static Report detail(ArrayDetail array, Report more) {
+    Report.Builder report =
+        Report.builder()
+            .field("name", "Array", array.name())
+            .field("setName", "Name in superblocks", array.setName())
+            .field("uuid", "UUID", array.uuid())
+            .field("level", "Level", array.level())
+            .field("sizeBytes", "Size", array.sizeBytes(), size(array.sizeBytes()))
+            .field("state", "State", array.state(), state(array))
+            .data("readOnly", array.readOnly())
+            .field("events", "Events", array.events())
+            .field("raidDisks", "Members wanted", array.raidDisks())
+            .data("logicalBlockBytes", array.logicalBlockBytes())
+            .text("Bitmap", bitmap(array))
+            .group("bitmap", bitmapData(array.bitmap()));
+    if (array.logicalBlockBytes() != 0) {
+      report.text("Logical block", array.logicalBlockBytes() + " bytes");
+    }
+    addChecksums(report, array);
+    if (array.slots().size() > 1) {
+      report.text("Slots", slots(array.slots()));
+    }
+    array.sync().ifPresent(sync -> report.text("Sync", sync(sync)));
+    array.notices().forEach(notice -> report.text("Note", notice));
+    return report
+        .group("sync", array.sync().map(ArrayReport::syncData))
+        .data("notices", array.notices())
+        .addAll(more)
+        .line("")
+        .table("members", array.members().stream().map(ArrayReport::member).toList())
+        .items("slots", array.slots().stream().map(ArrayReport::slot).toList())
+        .build();
+  }
+
+  private static void addChecksums(Report.Builder report, ArrayDetail array) {
+    if (array.checksums().isEmpty()) {
+      report.data("checksums", null);
+      return;
+    }
+    ArrayDetail.ChecksumState on = array.checksums().get();
+    report
+        .text("Checksums", checksums(array))
+        .group(
+            "checksums",
+            Report.builder()
+                .data("coveredBytes", on.coveredBytes())
+                .data("verifyReads", on.verifyReads())
+                .data("unresolvedBlocks", on.unresolvedBlocks())
+                .build());
+    if (on.unresolvedBlocks() > 0) {
+      report.text(
+          "Unresolved",
+          "%s a block matched on no disk; mirrorctl check %s shows what is left"
+              .formatted(
+                  on.unresolvedBlocks() == 1 ? "once" : on.unresolvedBlocks() + " times",
+                  array.name()));
+    }
+  }
+
+  /** How far checksums protect an array, in words. */
+  static String checksums(ArrayDetail array) {
+    return array
+        .checksums()
+        .map(on ->
+            "on, %d %% covered, %s"
+                .formatted(100 * on.coveredBytes() / array.sizeBytes(), verified(on.verifyReads())))
+        .orElse("off");
+  }
+
+  /** A value of {@code verifyReads} in words. */
+  static String verified(String reads) {
+    return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
+  }
+
+  private static String wrongBlocks(long count) {
+    return "%d wrong %s".formatted(count, count == 1 ? "block" : "blocks");
+  }
+
+  /** Which node has which slot, as in {@code 0 n1, 1 n2}. */
+  static String slots(List<ArrayDetail.Slot> slots) {
+    return slots.stream()
+        .map(slot ->
+            "%d %s%s"
+                .formatted(
+                    slot.slot(),
+                    slot.node(),
+                    slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+        .collect(Collectors.joining(", "));
+  }
+
+  static Report slot(ArrayDetail.Slot slot) {
+    return Report.builder()
+        .data("slot", slot.slot())
+        .data("node", slot.node())
+        .data("state", slot.state())
+        .data("dirtyChunks", slot.dirtyChunks())
+        .build();
+  }
+
+  private static Report bitmapData(ArrayDetail.Bitmap bitmap) {
+    return Report.builder()
+        .data("kind", bitmap.kind())
+        .data("chunkBytes", bitmap.chunkBytes())
+        .build();
+  }
+
+  private static String size(long bytes) {
+    return "%d (%s)".formatted(bytes, ByteSize.text(bytes));
+  }
+
+  private static String state(ArrayDetail array) {
+    return array.readOnly() ? array.state() + ", read-only" : array.state();
+  }
+
+  private static String bitmap(ArrayDetail array) {
+    return array.bitmap().kind().equals("none")
+        ? "none"
+        : "%s, chunks of %s, %s"
+            .formatted(
+                array.bitmap().kind(),
+                ByteSize.text(array.bitmap().chunkBytes()),
+                array.slots().stream()
+                    .filter(slot -> slot.dirtyChunks().isPresent())
+                    .map(slot ->
+                        "%d dirty in slot %d"
+                            .formatted(slot.dirtyChunks().getAsLong(), slot.slot()))
+                    .collect(Collectors.joining(", ")));
+  }
+
+  private static Report member(ArrayDetail.Member member) {
+    return Report.builder()
+        .field("index", "Role", member.index(), member.index() < 0 ? "-" : "" + member.index())
+        .field("state", "State", member.state(), stateOf(member))
+        .field("readErrors", "Read errors", member.readErrors())
+        .field("path", "Disk", member.path())
+        .data("badBytes", member.badBytes())
+        .data("wrongBlocks", member.wrongBlocks())
+        .data("writeMostly", member.writeMostly())
+        .field("cause", "", member.cause())
+        .build();
+  }
+
+  private static String stateOf(ArrayDetail.Member member) {
+    return member.state()
+        + (member.badBytes() > 0 ? ", " + ByteSize.text(member.badBytes()) + " bad" : "")
+        + (member.wrongBlocks() > 0 ? ", " + wrongBlocks(member.wrongBlocks()) : "")
+        + (member.writeMostly() ? ", write-mostly" : "")
+        + member.cause().map(cause -> ": " + cause).orElse("");
+  }
+
+  /** What is going on, in words. */
+  static String sync(SyncState sync) {
+    if (sync.node().isPresent()) {
+      return sync.action();
+    }
+    return String.format(Locale.ROOT, "%s %.1f %%, ", sync.action(), sync.percent())
+        + SyncProgress.speed(sync);
+  }
+
+  /**
+   * Prints how an array is after a change.
+   *
+   * @param deed says for people what was done; null where the array's state shows it
+   */
+  static ExitCode outcome(
+      Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
+    if (deed != null && console.isForPeople()) {
+      console.print(Report.builder().line(deed.apply(array)).build());
+    }
+    console.print(
+        console.isForPeople() ? sentence(array) : detail(array, Report.builder().build()));
+    return ExitCode.DONE;
+  }
+
+  private static Report sentence(ArrayDetail array) {
+    long inSync = array.members().stream().filter(m -> m.state().equals("in-sync")).count();
+    Report.Builder report =
+        Report.builder()
+            .line(
+                "%s: %s, %d of %d members in sync"
+                    .formatted(array.name(), state(array), inSync, array.raidDisks()));
+    array.notices().forEach(notice -> report.line("note: " + notice));
+    return report.build();
+  }
+
+  static Report syncData(SyncState sync) {
+    boolean here = sync.node().isEmpty();
+    return Report.builder()
+        .data("action", sync.work())
+        .data("node", sync.node())
+        .data("percent", here ? sync.percent() : null)
+        .data("bytesPerSecond", here ? sync.bytesPerSecond() : null)
+        .data("etaSeconds", sync.etaSeconds() < 0 ? null : sync.etaSeconds())
+        .data("paused", sync.paused())
+        .data("mismatchBytes", here ? sync.mismatchBytes() : null)
+        .build();
+  }
+}

@@ -1,0 +1,214 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "grow",
+    description = {
+      "Change an array's members, size, bitmap or checksums.",
+      "This counts for all nodes that have the array. An attached device grows within seconds; other"
+          + " NBD clients see a new size when they connect anew."
+    })
+public final class GrowCommand extends ArraySubcommand {
+
+  @Option(
+      names = "--members",
+      paramLabel = "N",
+      description = "How many members it is to have; spares take new roles.")
+  private Integer members;
+
+  @Option(
+      names = "--size",
+      paramLabel = "SIZE",
+      description =
+          "Its new size, in bytes or with K, M, G or T; max for as much as the members have room for.")
+  private ByteSize size;
+
+  @Option(
+      names = "--force",
+      description =
+          "Also make it smaller: data past the new end is lost. With --bitmap clustered: also"
+              + " on NBD servers that do not promise all nodes the same data.")
+  private boolean force;
+
+  @Option(
+      names = "--bitmap",
+      paramLabel = "KIND",
+      description = {
+        "${COMPLETION-CANDIDATES}. With a clustered one several nodes can have the array in use.",
+        "Only while this node alone has it; its NBD clients are disconnected for a moment. If the node"
+            + " dies meanwhile, the array has no bitmap: give the option again."
+      })
+  private CreateCommand.Bitmap bitmap;
+
+  @Option(
+      names = "--bitmap-chunk",
+      paramLabel = "SIZE",
+      description = "With --bitmap: what one bit stands for, a power of two from 4K to 2G.")
+  private ByteSize bitmapChunk;
+
+  @Option(
+      names = "--nodes",
+      paramLabel = "N",
+      description = "With --bitmap clustered: how many nodes can have the array at once, 2 to 256.")
+  private Integer nodes;
+
+  @Option(
+      names = "--logical-block-size",
+      paramLabel = "N",
+      description = {
+        "The fewest bytes that clients can read or write: 512, 1024, 2048 or 4096; or 0, so that the"
+            + " disks' sectors decide. A file system with smaller blocks cannot be mounted then. Linux"
+            + " before 6.19 takes the array only with 0.",
+        "Only while this node alone has the array; its NBD clients are disconnected for a moment."
+      })
+  private Integer logicalBlock;
+
+  @Option(
+      names = "--checksums",
+      paramLabel = "on|off",
+      description = {
+        "Checksums show the right disk when disks differ. They need a thousandth of each disk after the"
+            + " array's end, and are made in the background, also after each change of --size.",
+        "Both changes work only while this node alone has the array. A change of --bitmap needs them off."
+      })
+  private @Nullable Switch checksums;
+
+  @Option(
+      names = "--verify-reads",
+      paramLabel = "all|cached",
+      description = CreateCommand.VerifyReads.HELP)
+  private CreateCommand.@Nullable VerifyReads verifyReads;
+
+  @Option(
+      names = "--assume-clean",
+      description = "What is new is the same on all disks, so that it need not be copied.")
+  private boolean assumeClean;
+
+  @Option(
+      names = "--wait",
+      description = "Return when everything is copied; with --checksums on, when they are made.")
+  private boolean wait;
+
+  @Mixin private DryRunOption dryRun;
+
+  /** As users write it. */
+  enum Switch {
+    on,
+    off
+  }
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (checksums != null || verifyReads != null) {
+      return changeChecksums(console);
+    }
+    if (logicalBlock != null) {
+      return changeLogicalBlocks(console);
+    }
+    if (bitmap != null) {
+      return changeBitmap(console);
+    }
+    if (members == null && size == null) {
+      throw usage(
+          "nothing to grow: give --members, --size, --bitmap, --logical-block-size or --checksums");
+    }
+    if (bitmapChunk != null || nodes != null) {
+      throw usage("--bitmap-chunk and --nodes go with --bitmap");
+    }
+    if (members != null && (members < 1 || members > 8)) {
+      throw usage("--members %d: an array has 1 to 8 members", members);
+    }
+    if (assumeClean && size == null) {
+      throw usage("--assume-clean is about the part that --size adds");
+    }
+    if (size != null && size.bytes() == 0) {
+      throw usage("an array of 0 bytes is none");
+    }
+    NodeRequest.Grow grow =
+        new NodeRequest.Grow(
+            array(),
+            members == null ? OptionalInt.empty() : OptionalInt.of(members),
+            size == null
+                ? OptionalLong.empty()
+                : OptionalLong.of(size.isMax() ? NodeRequest.Grow.LARGEST : size.bytes()),
+            force,
+            assumeClean);
+    return change(console, grow);
+  }
+
+  private ExitCode change(Console console, NodeRequest<ArrayDetail> request)
+      throws IOException, InterruptedException {
+    return dryRun.isGiven() ? tryOnly(console, request) : change(console, request, wait, null);
+  }
+
+  private ExitCode changeChecksums(Console console) throws IOException, InterruptedException {
+    if (Stream.of(members, size, bitmap, bitmapChunk, nodes, logicalBlock)
+            .anyMatch(Objects::nonNull)
+        || assumeClean) {
+      throw usage(
+          "--checksums and --verify-reads go alone: change the rest by a command of its own");
+    }
+    if (checksums == Switch.off && verifyReads != null) {
+      throw usage("--checksums off and --verify-reads contradict each other");
+    }
+    var change =
+        new NodeRequest.ChangeChecksums(
+            array(),
+            Optional.ofNullable(checksums).map(Switch.on::equals),
+            Optional.ofNullable(verifyReads).map(typed -> typed.reads));
+    if (dryRun.isGiven()) {
+      return tryOnly(console, change);
+    }
+    ArrayDetail array = ask(console, change);
+    if (wait && checksums == Switch.on) {
+      array = await(console, NodeRequest.Wait.Until.CHECKSUMS);
+    }
+    return ArrayReport.outcome(
+        console, array, after -> "checksums: " + ArrayReport.checksums(after));
+  }
+
+  private ExitCode changeLogicalBlocks(Console console) throws IOException, InterruptedException {
+    if (members != null || size != null || bitmap != null) {
+      throw usage("--logical-block-size goes alone: change the rest by a command of its own");
+    }
+    int bytes = parsed(() -> CreateCommand.checkLogicalBlock(logicalBlock));
+    return change(console, new NodeRequest.ChangeLogicalBlocks(array(), bytes));
+  }
+
+  private ExitCode changeBitmap(Console console) throws IOException, InterruptedException {
+    if (members != null || size != null) {
+      throw usage("--bitmap goes alone: change --members and --size by a command of their own");
+    }
+    if (bitmapChunk != null
+        && (bitmap == CreateCommand.Bitmap.none || !CreateCommand.isChunk(bitmapChunk))) {
+      throw usage(
+          "--bitmap-chunk %s: a power of two from 4K to 2G is expected, and a bitmap", bitmapChunk);
+    }
+    if (nodes != null && (bitmap != CreateCommand.Bitmap.clustered || nodes < 2 || nodes > 256)) {
+      throw usage("--nodes %d: 2 to 256 are possible, with --bitmap clustered", nodes);
+    }
+    NodeRequest.ChangeBitmap change =
+        new NodeRequest.ChangeBitmap(
+            array(),
+            bitmap.kind,
+            bitmapChunk == null ? OptionalLong.empty() : OptionalLong.of(bitmapChunk.bytes()),
+            nodes == null ? OptionalInt.empty() : OptionalInt.of(nodes),
+            force);
+    return change(console, change);
+  }
+}

@@ -1,0 +1,134 @@
+package io.mirrorctl.cli.command.array;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.ScrubResult;
+import java.util.ArrayList;
+import java.util.List;
+
+/** What a check or repair found, and what to do about it. */
+final class ScrubReports {
+  private ScrubReports() {}
+
+  static Report of(Console console, String array, ScrubResult result) {
+    return console.isForPeople() ? text(array, result) : data(array, result);
+  }
+
+  private static Report data(String array, ScrubResult result) {
+    return Report.builder()
+        .data("array", array)
+        .data("action", result.action())
+        .data("complete", result.complete())
+        .data("checkedBytes", result.checkedBytes())
+        .data("mismatchBytes", result.mismatchBytes())
+        .data("mendedBytes", result.mendedBytes())
+        .data("checksumErrorBytes", result.checksumErrorBytes())
+        .items("mismatches", result.mismatches().stream().map(ScrubReports::data).toList())
+        .build();
+  }
+
+  private static Report data(ScrubResult.Range range) {
+    return Report.builder()
+        .data("firstSector", range.firstSector())
+        .data("lastSector", range.lastSector())
+        .data("groups", range.groups())
+        .data("wrong", range.wrong())
+        .build();
+  }
+
+  private static Report text(String array, ScrubResult result) {
+    Report.Builder report =
+        Report.builder()
+            .line(
+                "%s of %s %s: %s compared, %s%s"
+                    .formatted(
+                        result.action(),
+                        array,
+                        result.complete() ? "done" : "broken off",
+                        ByteSize.text(result.checkedBytes()),
+                        differences(result),
+                        checksumErrors(result)));
+    result.mismatches().forEach(range -> report.line(text(range)));
+    advice(array, result).forEach(report::line);
+    return report.build();
+  }
+
+  private static boolean isRepair(ScrubResult result) {
+    return result.action().equals("repair");
+  }
+
+  private static String differences(ScrubResult result) {
+    if (result.mismatchBytes() == 0) {
+      return "no differences";
+    }
+    String differing = ByteSize.text(result.mismatchBytes());
+    if (isRepair(result)) {
+      return differing + " differed and were made equal";
+    }
+    if (result.mendedBytes() == result.mismatchBytes()) {
+      return differing + " differed and were mended";
+    }
+    return result.mendedBytes() == 0
+        ? differing + " differ"
+        : "%s differed, of which %s were mended"
+            .formatted(differing, ByteSize.text(result.mendedBytes()));
+  }
+
+  private static String checksumErrors(ScrubResult result) {
+    return result.checksumErrorBytes() == 0
+        ? ""
+        : "; %s %s their checksums on no disk"
+            .formatted(
+                ByteSize.text(result.checksumErrorBytes()), isRepair(result) ? "matched" : "match");
+  }
+
+  private static String text(ScrubResult.Range range) {
+    String sectors = "  sectors %d..%d ".formatted(range.firstSector(), range.lastSector());
+    if (range.groups().size() == 1) {
+      return sectors + "do not match their checksum, and no disk has other data";
+    }
+    String groups =
+        range.groups().stream().map(group -> String.join(" = ", group)).collect(joining(" / "));
+    String verdict =
+        range.matchesNowhere()
+            ? "; none matches the checksum"
+            : range.wrong().isEmpty() ? "" : "; wrong: " + String.join(", ", range.wrong());
+    return sectors + "differ: " + groups + verdict;
+  }
+
+  /** Nothing where checksums had no say. */
+  private static List<String> advice(String array, ScrubResult result) {
+    List<String> advice = new ArrayList<>();
+    if (result.mendedBytes() > 0) {
+      result.mismatches().stream()
+          .filter(range -> !range.matchesNowhere())
+          .flatMap(range -> range.wrong().stream())
+          .distinct()
+          .forEach(disk ->
+              advice.add(
+                  "if %s is wrong again, replace it: mirrorctl replace %s %s --with DISK"
+                      .formatted(disk, array, ShellWord.of(disk))));
+    } else if (result.provenBytes() > 0 && !isRepair(result)) {
+      advice.add("to rewrite what is wrong: mirrorctl check %s --mend".formatted(array));
+    }
+    if (result.checksumErrorBytes() > 0) {
+      advice.add(
+          isRepair(result)
+              ? "what matched on no disk has new checksums now, and may be damaged: compare the files there with a backup"
+              : "restore what matches on no disk from a backup, or accept it as it is: mirrorctl repair %s"
+                  .formatted(array));
+    }
+    if (!advice.isEmpty()
+        && !isRepair(result)
+        && result.mismatches().stream().anyMatch(range -> range.wrong().isEmpty())) {
+      advice.add(
+          "the other differences have no checksums; this makes them equal: mirrorctl repair %s"
+              .formatted(array));
+    }
+    return advice;
+  }
+}

@@ -1,0 +1,152 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.TestOption;
+import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.command.target.TargetReports;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.Tone;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Option;
+
+@Command(name = "status", description = "Show all arrays of the node, a line each.")
+public final class StatusCommand extends NodeSubcommand {
+  private static final CountDownLatch NEVER = new CountDownLatch(1);
+
+  @Option(names = "--watch", description = "Show them again every second until interrupted.")
+  private boolean watch;
+
+  @Mixin private TestOption test;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (watch && test.isGiven()) {
+      throw usage("--test looks once, and --watch does not end; leave one out");
+    }
+    return test.run(this::show, console);
+  }
+
+  private ExitCode show(Console console) throws IOException, InterruptedException {
+    while (watch) {
+      try {
+        var _ = look(console);
+      } catch (NodeClient.NodeEnded e) {
+        // the next look finds what there is now
+      }
+      boolean _ = NEVER.await(1, TimeUnit.SECONDS);
+    }
+    List<ArraySummary> arrays = look(console);
+    return test.isGiven() && !arrays.stream().allMatch(ArraySummary::hasAllMembers)
+        ? ExitCode.FAILED
+        : ExitCode.DONE;
+  }
+
+  private List<ArraySummary> look(Console console) throws IOException, InterruptedException {
+    List<ArraySummary> arrays;
+    NodeClient node = node();
+    try (var _ = WaitingNotes.with(console, node)) {
+      arrays = node.status();
+    }
+    console.print(
+        report(console, arrays, targets(), askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
+    console.checkOut();
+    return arrays;
+  }
+
+  /**
+   * All arrays, a line each, as /proc/mdstat has them.
+   *
+   * @param diskIo null if the node does not report it
+   */
+  private static Report report(
+      Console console,
+      List<ArraySummary> arrays,
+      List<TargetStatus> targets,
+      @Nullable DiskIoReport diskIo) {
+    Report.Builder report = Report.builder();
+    if (!console.isForPeople()) {
+      report.items("arrays", arrays.stream().map(array -> summary(array, targets)).toList());
+      return diskIo == null
+          ? report.data("diskIo", null).build()
+          : report.group("diskIo", diskIo(diskIo)).build();
+    }
+    if (arrays.isEmpty()) {
+      report.line("no arrays");
+    }
+    for (ArraySummary array : arrays) {
+      if (array.raidDisks() == 0) {
+        report.line(
+            "%1$s : %2$s, see mirrorctl detail %1$s".formatted(array.name(), array.state()),
+            Tone.BAD);
+        continue;
+      }
+      report.line(
+          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s"
+              .formatted(
+                  array.name(),
+                  array.state(),
+                  array.readOnly() ? " (read-only)" : "",
+                  ByteSize.text(array.sizeBytes()),
+                  array.raidDisks(),
+                  array.inSync(),
+                  array.map(),
+                  array.slots().size() > 1 ? "  slots " + ArrayReport.slots(array.slots()) : "",
+                  array.sync().map(sync -> "  " + ArrayReport.sync(sync)).orElse(""),
+                  alias(array),
+                  lun(TargetReports.text(array.name(), targets))),
+          array.hasAllMembers() ? Tone.PLAIN : array.inSync() > 0 ? Tone.WARNING : Tone.BAD);
+      array.namesake().ifPresent(notice -> report.line("  note: " + notice, Tone.WARNING));
+    }
+    if (diskIo != null && !arrays.isEmpty()) {
+      diskIo.notice().ifPresent(notice -> report.line(notice, Tone.WARNING));
+    }
+    return report.build();
+  }
+
+  private static Report diskIo(DiskIoReport diskIo) {
+    return Report.builder().data("by", diskIo.by()).data("reason", diskIo.reason()).build();
+  }
+
+  private static String lun(String text) {
+    return text.isEmpty() ? "" : "  " + text;
+  }
+
+  /** What the superblocks call it, if that is something else. */
+  private static String alias(ArraySummary array) {
+    String called = array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");
+    return called.isEmpty() || called.equals(array.name())
+        ? ""
+        : "  (%s in its superblocks)".formatted(called);
+  }
+
+  private static Report summary(ArraySummary array, List<TargetStatus> targets) {
+    Report.Builder report =
+        Report.builder()
+            .data("name", array.name())
+            .data("setName", array.setName())
+            .data("state", array.state())
+            .data("readOnly", array.readOnly())
+            .data("sizeBytes", array.sizeBytes())
+            .data("raidDisks", array.raidDisks())
+            .data("inSync", array.inSync())
+            .data("map", array.map())
+            .items("slots", array.slots().stream().map(ArrayReport::slot).toList());
+    report.group("sync", array.sync().map(ArrayReport::syncData));
+    array.namesake().ifPresent(notice -> report.data("namesake", notice));
+    return report.addAll(TargetReports.lun(array.name(), targets)).build();
+  }
+}

@@ -1,0 +1,54 @@
+package io.mirrorctl.cli.command.base;
+
+import java.nio.file.Path;
+import java.util.Optional;
+import java.util.concurrent.Callable;
+import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.Option;
+import picocli.CommandLine.ParameterException;
+import picocli.CommandLine.ParseResult;
+import picocli.CommandLine.Spec;
+
+/** A command that consists of others, all of which ask a node. */
+public abstract class GroupCommand implements Callable<Integer> {
+  private static final String NAME = "--socket";
+
+  @Option(
+      names = NAME,
+      paramLabel = "PATH",
+      description = "Control socket of the node; may also follow the command.")
+  Optional<Path> socket;
+
+  @Spec private CommandSpec spec;
+
+  private final String subject;
+
+  /**
+   * @param subject of its commands, such as "a target"
+   */
+  protected GroupCommand(String subject) {
+    this.subject = subject;
+  }
+
+  @Override
+  public final Integer call() {
+    throw new ParameterException(
+        spec.commandLine(),
+        "what to do with %s is missing: one of %s"
+            .formatted(subject, String.join(", ", spec.subcommands().keySet())));
+  }
+
+  /** Gives the socket of a group to the command that follows it. */
+  public static void handDown(ParseResult all) {
+    for (ParseResult group = all; group.hasSubcommand(); group = group.subcommand()) {
+      ParseResult command = group.subcommand();
+      if (group.hasMatchedOption(NAME)) {
+        if (command.hasMatchedOption(NAME)) {
+          throw new ParameterException(
+              command.commandSpec().commandLine(), NAME + " is given twice");
+        }
+        command.commandSpec().findOption(NAME).setValue(group.matchedOption(NAME).getValue());
+      }
+    }
+  }
+}

@@ -1,0 +1,86 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ControlSocket;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import picocli.CommandLine.Option;
+
+/** A command that asks a node. */
+public abstract class NodeSubcommand extends Subcommand {
+  @Option(
+      names = "--socket",
+      paramLabel = "PATH",
+      description = "Control socket of the node; else $MIRRORCTL_SOCKET, else the default one.")
+  private Optional<Path> socket;
+
+  /** The node. */
+  protected final NodeClient node() {
+    return new NodeClient(
+        socket.map(path -> path.toAbsolutePath().normalize()).orElseGet(ControlSocket::ofNode));
+  }
+
+  /** Asks the node, and shows the user why if that takes long. */
+  protected final <A> A ask(Console console, NodeRequest<A> request)
+      throws IOException, InterruptedException {
+    NodeClient node = node();
+    try (var _ = WaitingNotes.with(console, node)) {
+      return node.ask(request);
+    }
+  }
+
+  /** What the node answers; empty if it is of a release that does not know the request. */
+  protected final <A> Optional<A> askIfKnown(NodeRequest<A> request)
+      throws IOException, InterruptedException {
+    try {
+      return Optional.of(node().ask(request));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      return Optional.empty();
+    }
+  }
+
+  /** The iSCSI targets of the node. */
+  protected final List<TargetStatus> targets() throws IOException, InterruptedException {
+    return askIfKnown(new NodeRequest.Targets()).orElse(List.of());
+  }
+
+  /** The name or number of a node from the command line. */
+  protected final String nodeName(String typed) {
+    if (typed.isBlank()) {
+      throw usage("the name of the node is empty");
+    }
+    return typed;
+  }
+
+  /** Has the node do something, and prints what it did. */
+  protected final ExitCode order(Console console, NodeRequest<NodeRequest.Outcome> request)
+      throws IOException, InterruptedException {
+    String done = ask(console, request).text();
+    console.print(Report.builder().data("done", done).line(done).build());
+    return ExitCode.DONE;
+  }
+
+  /** Prints what a change would do, or fails as it would. */
+  protected final ExitCode tryOnly(Console console, NodeRequest<?> request)
+      throws IOException, InterruptedException {
+    String would = ask(console, new NodeRequest.DryRun(request)).text();
+    console.print(
+        Report.builder()
+            .data("dryRun", true)
+            .data("would", would)
+            .line("dry run: %s; nothing was changed".formatted(would))
+            .build());
+    return ExitCode.DONE;
+  }
+}

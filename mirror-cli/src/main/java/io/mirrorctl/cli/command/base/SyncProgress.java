@@ -1,0 +1,37 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.ByteProgress;
+import io.mirrorctl.cli.output.Progress;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.SyncState;
+import java.io.IOException;
+
+/** Shows how far a node is with copying or comparing. */
+public final class SyncProgress {
+  private SyncProgress() {}
+
+  /** Asks the node, and shows its progress until it answers; closes the progress then. */
+  public static <T> T follow(Progress progress, NodeClient node, NodeRequest<T> request)
+      throws IOException, InterruptedException {
+    try (progress) {
+      return node.ask(
+          request,
+          SyncState.class,
+          sync -> progress.at(sync.action(), sync.percent(), speed(sync)));
+    }
+  }
+
+  /** How fast it goes, and how long it will. */
+  public static String speed(SyncState sync) {
+    if (sync.node().isPresent()) {
+      return "mirrorctl status there says how far it is";
+    }
+    if (sync.paused()) {
+      return "paused";
+    }
+    String speed = ByteSize.text(sync.bytesPerSecond()) + "/s";
+    return sync.etaSeconds() < 0 ? speed : speed + ", " + ByteProgress.timeLeft(sync.etaSeconds());
+  }
+}

@@ -1,0 +1,44 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import java.io.IOException;
+import picocli.CommandLine.Option;
+
+/**
+ * Of commands that look how something is. Without it they end with 1 also when they could not look,
+ * as in the first release.
+ */
+public final class TestOption {
+  @Option(
+      names = "--test",
+      description =
+          "End with 1 only if something is wrong, and with 3 or 5 if that could not be found out.")
+  private boolean given;
+
+  /** The work of a command. */
+  @FunctionalInterface
+  public interface Look {
+    ExitCode look(Console console) throws IOException, InterruptedException;
+  }
+
+  /** Whether the exit code has to distinguish a problem from a failure to check. */
+  public boolean isGiven() {
+    return given;
+  }
+
+  /** Looks; a failure to do so has its own exit code if that is wanted. */
+  public ExitCode run(Look look, Console console) throws IOException, InterruptedException {
+    try {
+      return look.look(console);
+    } catch (IOException e) {
+      Failure failure = Failure.of(e);
+      if (!given || failure.code() != ExitCode.FAILED) {
+        throw e;
+      }
+      throw new CommandException(ExitCode.UNKNOWN, failure.text(), e);
+    }
+  }
+}

@@ -1,0 +1,121 @@
+package io.mirrorctl.cli.command.base;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.TimeSpan;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Waiter;
+import java.io.IOException;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * While a node runs a command, shows the waiting user what the node waits for: after two seconds,
+ * and whenever that changes. Closed when the node has answered.
+ */
+public final class WaitingNotes implements AutoCloseable {
+  private static final int SECONDS = 2;
+
+  /** A live node has reported what it knows by then. */
+  private static final int SILENT_SECONDS = 5;
+
+  private final Console console;
+  private final NodeClient node;
+  private final CountDownLatch answered = new CountDownLatch(1);
+
+  private WaitingNotes(Console console, NodeClient node) {
+    this.console = console;
+    this.node = node;
+  }
+
+  /**
+   * Begins to wait. Notes are shown only to a user at a terminal: scripts may read standard error.
+   */
+  public static WaitingNotes with(Console console, NodeClient node) {
+    var patience = new WaitingNotes(console, node);
+    if (console.terminal() && console.isForPeople()) {
+      Thread.ofPlatform().daemon().start(patience::tell);
+    }
+    return patience;
+  }
+
+  private void tell() {
+    Set<String> told = new HashSet<>();
+    try {
+      while (!answered.await(SECONDS, TimeUnit.SECONDS)) {
+        Optional<Waiter> reason = reason();
+        if (reason.isPresent() && answered.getCount() > 0 && told.add(reason.get().what())) {
+          console.note(
+              "%s%s", sentence(reason.get()), reason.get().advice().map("; "::concat).orElse(""));
+        }
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** What keeps the latest command from its end; a node that says nothing is a reason itself. */
+  private Optional<Waiter> reason() throws InterruptedException {
+    var asked = new Question();
+    Thread.ofPlatform().daemon().start(asked);
+    if (!asked.end.await(SILENT_SECONDS, TimeUnit.SECONDS)) {
+      return Optional.of(
+          Waiter.of("this command", "the node at %s to answer".formatted(node.socket()))
+              .advising("it may still be starting; see its log"));
+    }
+    return asked.waiters.stream()
+        .filter(waiter -> waiter.who().startsWith("the command "))
+        .reduce((_, last) -> last)
+        .map(WaitingNotes::first);
+  }
+
+  /** Where the chain begins. */
+  private static Waiter first(Waiter waiter) {
+    return waiter.because().isEmpty() ? waiter : first(waiter.because().getFirst());
+  }
+
+  private final class Question implements Runnable {
+    private final CountDownLatch end = new CountDownLatch(1);
+    private volatile List<Waiter> waiters = List.of();
+
+    @Override
+    public void run() {
+      try {
+        waiters = node.ask(new NodeRequest.Why(Optional.empty()));
+      } catch (IOException e) {
+        // the command itself hears of that
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      } finally {
+        end.countDown();
+      }
+    }
+  }
+
+  @Override
+  public void close() {
+    answered.countDown();
+  }
+
+  /** What is waiting, for what, and for how long. */
+  public static String sentence(Waiter waiter) {
+    String by =
+        waiter
+            .by()
+            .filter(holder -> !waiter.what().contains(holder))
+            .map(", by "::concat)
+            .orElse("");
+    String time =
+        waiter.millis().isEmpty()
+            ? ""
+            : ", for %s%s"
+                .formatted(
+                    waiter.atLeast() ? "at least " : "",
+                    TimeSpan.text(waiter.millis().getAsLong()));
+    return "%s waits for %s%s%s".formatted(waiter.who(), waiter.what(), by, time);
+  }
+}

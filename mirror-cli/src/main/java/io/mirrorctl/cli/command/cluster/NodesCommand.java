@@ -1,0 +1,171 @@
+package io.mirrorctl.cli.command.cluster;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.dlm.member.Stage;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.FencingReport;
+import io.mirrorctl.node.cluster.QuorumReport;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Collectors;
+import picocli.CommandLine.Command;
+
+@Command(name = "nodes", description = "Show the nodes of the cluster.")
+public class NodesCommand extends NodeSubcommand {
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    ClusterMembers members = ask(console, new NodeRequest.Members());
+    console.print(
+        report(
+            members,
+            told(new NodeRequest.Fencing()),
+            told(new NodeRequest.Quorum()),
+            told(new NodeRequest.AwayNodes())));
+    return ExitCode.DONE;
+  }
+
+  /** Empty if the node is out of its cluster, or of the first release. */
+  private <A> Optional<A> told(NodeRequest<A> request) throws IOException, InterruptedException {
+    try {
+      return Optional.of(node().ask(request));
+    } catch (CommandException e) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * The report.
+   *
+   * @param fencing empty if the node does not report it
+   * @param quorum empty if the node does not report it
+   * @param away empty if the node does not report it
+   */
+  private static Report report(
+      ClusterMembers members,
+      Optional<FencingReport> fencing,
+      Optional<QuorumReport> quorum,
+      Optional<List<AwayNode>> away) {
+    Report.Builder report =
+        Report.builder()
+            .field("cluster", "Cluster", members.cluster())
+            .field("self", "This node", members.self())
+            .field("state", "State", members.state())
+            .field("epoch", "Epoch", members.epoch());
+    fencing.ifPresent(rule -> report.text("Fencing", rule.text()).group("fencing", fencing(rule)));
+    quorum.ifPresent(agreement -> add(report, agreement));
+    report
+        .text("ZooKeeper", use(members.zookeeper()))
+        .group("zookeeper", useData(members.zookeeper()))
+        .line("")
+        .table("nodes", members.nodes().stream().map(NodesCommand::member).toList());
+    away.ifPresent(nodes -> {
+      if (!nodes.isEmpty()) {
+        report.line("");
+      }
+      report.table("away", nodes.stream().map(NodesCommand::away).toList());
+    });
+    return report.build();
+  }
+
+  private static Report away(AwayNode node) {
+    Optional<String> since =
+        Optional.of(node.sinceMillis())
+            .filter(millis -> millis > 0)
+            .map(millis -> Instant.ofEpochMilli(millis).truncatedTo(ChronoUnit.SECONDS).toString());
+    return Report.builder()
+        .field("number", "Number", node.number())
+        .field("name", "Name", node.name())
+        .field("state", "Away", node.lost() ? "lost" : "left")
+        .field("since", "Since", since, since.orElse("unknown"))
+        .build();
+  }
+
+  private static void add(Report.Builder report, QuorumReport quorum) {
+    if (!quorum.stage().equals(Stage.STABLE.name())) {
+      report.text("Regroup", "%s, as %s".formatted(quorum.stage(), quorum.cause()));
+    }
+    QuorumReport.Clock clock = quorum.clock();
+    report
+        .data("stage", quorum.stage())
+        .data("cause", quorum.cause())
+        .text("Quorum", quorum.text())
+        .group(
+            "quorum",
+            Report.builder()
+                .data("owner", quorum.owner())
+                .data("arbitrationWinner", quorum.winner())
+                .data("arbiters", quorum.arbiters())
+                .build())
+        .text(
+            "Clock",
+            "leases last %d ms, renewed every %d ms; sessions %d ms"
+                .formatted(clock.leaseMillis(), clock.renewalMillis(), clock.sessionMillis()))
+        .group(
+            "clock",
+            Report.builder()
+                .data("tickMillis", clock.tickMillis())
+                .data("renewalMillis", clock.renewalMillis())
+                .data("leaseMillis", clock.leaseMillis())
+                .data("sessionMillis", clock.sessionMillis())
+                .build());
+  }
+
+  private static Report fencing(FencingReport fencing) {
+    return Report.builder()
+        .data("required", fencing.required())
+        .data("nodes", fencing.nodes())
+        .data("unknown", fencing.unknown())
+        .build();
+  }
+
+  private static String use(ClusterMembers.ZooKeeperUse use) {
+    return "%d commits, %d of them renewals, %d reads, %d changes heard of"
+        .formatted(use.commits(), use.renewals(), use.reads(), use.changes());
+  }
+
+  private static Report useData(ClusterMembers.ZooKeeperUse use) {
+    return Report.builder()
+        .data("commits", use.commits())
+        .data("renewals", use.renewals())
+        .data("reads", use.reads())
+        .data("changes", use.changes())
+        .build();
+  }
+
+  private static Report member(ClusterMembers.Member member) {
+    String slots =
+        member.slots().stream()
+            .map(slot -> "%s:%d".formatted(slot.array(), slot.slot()))
+            .collect(Collectors.joining(" "));
+    return Report.builder()
+        .field("number", "Number", member.number())
+        .field("name", "Name", member.name())
+        .field("state", "State", member.state())
+        .field("incarnation", "Incarnation", member.incarnation())
+        .data("slot", member.slot())
+        .text("Slots", slots)
+        .items("slots", member.slots().stream().map(NodesCommand::arraySlot).toList())
+        .field("waiting", "Waits for", member.waiting(), member.waiting().orElse(""))
+        .build();
+  }
+
+  private static Report arraySlot(ClusterMembers.ArraySlot slot) {
+    return Report.builder().data("array", slot.array()).data("slot", slot.slot()).build();
+  }
+
+  /** The earlier name of {@code nodes}. */
+  @Command(
+      name = "members",
+      hidden = true,
+      description = "Show the nodes of the cluster that the node belongs to, as the command nodes.")
+  public static final class Members extends NodesCommand {}
+}

@@ -1,0 +1,252 @@
+package io.mirrorctl.cli.command.config;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.cli.command.base.Guess;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.DiskSearch;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.targets.WantedTarget;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeSet;
+import java.util.function.Predicate;
+import java.util.regex.Pattern;
+import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.Model.OptionSpec;
+import picocli.CommandLine.ParseResult;
+
+/**
+ * The configuration file of a node. Its keys are the command's own options without their dashes, so
+ * that there is one name and one meaning for each; besides these it has {@code disks}, {@code
+ * arrays} and {@code targets}.
+ *
+ * @param settings the options in the file
+ * @param scan what it says of disks and arrays
+ * @param silentOnOrder the places of the arrays that do not say whether they are coherent, by name
+ * @param targets what it says of iSCSI targets
+ * @param targetsAsWritten the same as it stands there
+ */
+public record NodeFile(
+    ImmutableList<Setting> settings,
+    ScanConfig scan,
+    Map<String, ConfigValue.Place> silentOnOrder,
+    List<WantedTarget> targets,
+    Optional<ConfigValue> targetsAsWritten) {
+  private static final String DISKS = "disks";
+  private static final String ARRAYS = "arrays";
+  public static final String TARGETS = "targets";
+  private static final String UNIX = "unix:";
+  private static final String ZOOKEEPER_DIRECTORY = "--embedded-zookeeper";
+
+  /**
+   * Those about arrays are said of each array; {@code --force} and {@code --check} are decisions of
+   * the moment.
+   */
+  private static final ImmutableSet<String> NOT_HERE =
+      ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
+
+  /** Of these the command line replaces all at once. */
+  private static final ImmutableSet<String> WHERE_ZOOKEEPER_IS =
+      ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
+
+  /**
+   * An option.
+   *
+   * @param arguments as they would be typed
+   */
+  public record Setting(String key, ConfigValue.Place place, ImmutableList<String> arguments) {}
+
+  /**
+   * Reads a file.
+   *
+   * @param node the command whose options the keys are
+   * @throws CommandException naming file, line and key of what is wrong
+   */
+  public static NodeFile read(Path file, CommandSpec node) throws IOException {
+    ConfigValue.Table all = ConfigText.read(file);
+    var settings = ImmutableList.<Setting>builder();
+    var arrays = new ArrayEntries();
+    List<String> disks = List.of();
+    List<WantedTarget> targets = List.of();
+    for (Map.Entry<String, ConfigValue> entry : all.values().entrySet()) {
+      String key = entry.getKey();
+      ConfigValue value = entry.getValue();
+      switch (key) {
+        case DISKS -> disks = ArrayEntries.disks(key, value, DiskSearch::checkPattern);
+        case ARRAYS -> arrays.read(value);
+        case TARGETS -> targets = TargetEntries.read(value);
+        default ->
+            settings.add(
+                new Setting(
+                    key, value.place(), arguments(option(key, value, node), key, key, value)));
+      }
+    }
+    return new NodeFile(
+        settings.build(),
+        new ScanConfig(disks, arrays.all()),
+        arrays.silentOnOrder(),
+        targets,
+        Optional.ofNullable(all.values().get(TARGETS)));
+  }
+
+  private static OptionSpec option(String key, ConfigValue value, CommandSpec node)
+      throws CommandException {
+    OptionSpec option = node.optionsMap().get("--" + key);
+    if (option == null || !isForFiles(key, option)) {
+      TreeSet<String> known = keys(node);
+      throw value.wrong(
+          key,
+          "is not known here; "
+              + Guess.of(key, known)
+                  .map("did you mean %s?"::formatted)
+                  .orElse("known are " + String.join(", ", known)));
+    }
+    return option;
+  }
+
+  public static boolean isForFiles(String key, OptionSpec option) {
+    return !NOT_HERE.contains(key)
+        && !option.inherited()
+        && !option.usageHelp()
+        && !option.versionHelp();
+  }
+
+  /** All keys there are, in order. */
+  static TreeSet<String> keys(CommandSpec node) {
+    var keys = new TreeSet<String>();
+    node.optionsMap()
+        .forEach((name, option) -> {
+          if (name.startsWith("--") && isForFiles(name.substring(2), option)) {
+            keys.add(name.substring(2));
+          }
+        });
+    keys.add(DISKS);
+    keys.add(ARRAYS);
+    keys.add(TARGETS);
+    return keys;
+  }
+
+  /**
+   * An option as it would be typed.
+   *
+   * @param key its name without dashes
+   * @param place where the key is, for people
+   */
+  static ImmutableList<String> arguments(
+      OptionSpec option, String key, String place, ConfigValue value) throws CommandException {
+    var arguments = ImmutableList.<String>builder();
+    switch (value) {
+      case ConfigValue.Word word -> arguments.addAll(argument(option, key, place, word));
+      case ConfigValue.Items items when option.isMultiValue() -> {
+        for (ConfigValue item : items.values()) {
+          if (!(item instanceof ConfigValue.Word word)) {
+            throw item.wrong(place, "its items are single values, this one is " + item.kind());
+          }
+          arguments.addAll(argument(option, key, place, word));
+        }
+      }
+      default ->
+          throw value.unexpected(
+              place,
+              isFlag(option)
+                  ? "true or false"
+                  : option.isMultiValue() ? "a value, or a list of them" : "a value");
+    }
+    return arguments.build();
+  }
+
+  private static boolean isFlag(OptionSpec option) {
+    return option.arity().max() == 0;
+  }
+
+  private static List<String> argument(
+      OptionSpec option, String key, String place, ConfigValue.Word word) throws CommandException {
+    boolean mayStandAlone = option.arity().min() == 0;
+    if (isFlag(option) || (mayStandAlone && word.truth().isPresent())) {
+      return word.flag(place) ? List.of("--" + key) : List.of();
+    }
+    return List.of("--%s=%s".formatted(key, word.text()));
+  }
+
+  /**
+   * The options of the file that the command line says nothing about.
+   *
+   * @param typed whether the option with this name was typed
+   */
+  public List<String> argumentsBeside(Predicate<String> typed) {
+    boolean typedZooKeeper = WHERE_ZOOKEEPER_IS.stream().anyMatch(key -> typed.test("--" + key));
+    return settings.stream()
+        .filter(setting -> !typed.test("--" + setting.key()))
+        .filter(setting -> !typedZooKeeper || !WHERE_ZOOKEEPER_IS.contains(setting.key()))
+        .flatMap(setting -> setting.arguments().stream())
+        .toList();
+  }
+
+  /**
+   * What to say of {@code --coherent} where somebody may believe that it is for these arrays of the
+   * file. It is not, as nodes of earlier releases go on without it, and all have to do the same.
+   */
+  public List<String> silentOnOrder(List<WantedArray> arrays) {
+    return arrays.stream()
+        .filter(array -> silentOnOrder.containsKey(array.name()))
+        .map(array ->
+            "%s: --coherent does not count for %s; add coherent: true or coherent: false here, the same on all nodes"
+                .formatted(silentOnOrder.get(array.name()), array.name()))
+        .toList();
+  }
+
+  /** What is said about an option, with the line of the file where that option is. */
+  public String withPlace(String message) {
+    String places =
+        settings.stream()
+            .filter(setting -> isNamed("--" + setting.key(), message))
+            .map(setting -> setting.place().toString())
+            .collect(joining(", "));
+    return places.isEmpty() ? message : "%s (%s)".formatted(message, places);
+  }
+
+  private static boolean isNamed(String option, String message) {
+    return Pattern.compile(Pattern.quote(option) + "(?![a-z-])").matcher(message).find();
+  }
+
+  /**
+   * The options that a node was started with, as a configuration file has them. Paths are absolute,
+   * as the next start may be in another directory.
+   */
+  public static Map<String, Object> keysOf(ParseResult typed) {
+    Map<String, Object> settings = new LinkedHashMap<>();
+    for (OptionSpec option : typed.matchedOptions()) {
+      String key = option.longestName().substring(2);
+      if (isForFiles(key, option)) {
+        List<String> values =
+            option.originalStringValues().stream().map(value -> absolute(option, value)).toList();
+        settings.put(key, option.isMultiValue() ? values : value(option, values.getLast()));
+      }
+    }
+    return settings;
+  }
+
+  private static Object value(OptionSpec option, String value) {
+    return option.arity().min() == 0 && (value.isEmpty() || value.equals("true")) ? true : value;
+  }
+
+  private static String absolute(OptionSpec option, String value) {
+    if (value.startsWith(UNIX)) {
+      return UNIX + Path.of(value.substring(UNIX.length())).toAbsolutePath().normalize();
+    }
+    boolean isPath =
+        List.of(option.auxiliaryTypes()).contains(Path.class)
+            || option.longestName().equals(ZOOKEEPER_DIRECTORY);
+    return isPath && !value.isEmpty()
+        ? Path.of(value).toAbsolutePath().normalize().toString()
+        : value;
+  }
+}

@@ -1,0 +1,6 @@
+/**
+ * The configuration file of a node: {@link NodeFile}.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.cli.command.config;

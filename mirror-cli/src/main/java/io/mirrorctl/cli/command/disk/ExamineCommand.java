@@ -1,0 +1,183 @@
+package io.mirrorctl.cli.command.disk;
+
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ClaimArea;
+import io.mirrorctl.core.format.ClaimBlock;
+import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.LaterOwner;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import picocli.CommandLine.Command;
+
+@Command(
+    name = "examine",
+    description = {
+      "Print the superblock of disks, as mdadm --examine.",
+      "Exit code 1 if one of them has none, or one that is damaged or cannot be assembled."
+    })
+public final class ExamineCommand extends ExamineSubcommand {
+
+  @Override
+  Optional<String> examine(BlockDevice device, MemberMetadata metadata, Report.Builder report)
+      throws IOException {
+    report.line(device.name() + ":").data("path", device.name());
+    return switch (metadata.superblock()) {
+      case SuperblockRead.Valid(Superblock superblock) -> {
+        addFields(device, metadata, superblock, report);
+        Optional<String> owner = LaterOwner.find(device, metadata);
+        yield owner.isPresent()
+            ? Optional.of("it has %s, which may be younger than this".formatted(owner.get()))
+            : problemBeside(metadata);
+      }
+      case SuperblockRead.Unsupported(Superblock superblock, String reason) -> {
+        addFields(device, metadata, superblock, report);
+        yield Optional.of("cannot be assembled: " + reason);
+      }
+      case SuperblockRead.Corrupt corrupt -> {
+        var raw = RawSuperblock.read(device, Superblock.SUPER_OFFSET);
+        raw.flatMap(RawSuperblock::salvaged)
+            .ifPresent(s -> SuperblockReport.add(metadata, s, raw.get(), report));
+        yield Optional.of(corrupt + "; what is shown cannot be relied on");
+      }
+      case SuperblockRead.Absent(String reason) ->
+          Optional.of("not a member of an array: " + reason);
+    };
+  }
+
+  private static void addFields(
+      BlockDevice device, MemberMetadata metadata, Superblock superblock, Report.Builder report)
+      throws IOException {
+    var raw = RawSuperblock.read(device, superblock.superOffset());
+    if (raw.isPresent()) {
+      SuperblockReport.add(metadata, superblock, raw.get(), report);
+      addChecksums(device, metadata, superblock, report);
+      addClaims(device, metadata, superblock.setUuid(), report);
+    }
+  }
+
+  /** What is wrong with bitmap and bad-block log of a member whose superblock is right. */
+  private static Optional<String> problemBeside(MemberMetadata metadata) {
+    for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
+      if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Corrupt corrupt) {
+        return Optional.of("slot %d: %s".formatted(slot, corrupt));
+      }
+    }
+    return metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt corrupt
+        ? Optional.of(corrupt.toString())
+        : Optional.empty();
+  }
+
+  /** What a member says about the checksums of its array's data; mdadm knows nothing of them. */
+  private static void addChecksums(
+      BlockDevice device, MemberMetadata metadata, Superblock superblock, Report.Builder report) {
+    Optional<ChecksumCodec.Label> label = label(device, metadata, superblock);
+    boolean kept = superblock.keepsChecksums();
+    if (!kept && label.isEmpty()) {
+      report.data("checksums", null);
+      return;
+    }
+    String text =
+        !kept
+            ? "void: another program, or an earlier release, has used the array"
+            : label.isPresent() ? "kept" : "kept, but this disk has no readable label of them";
+    report
+        .text("Data Checksums", text)
+        .group(
+            "checksums",
+            Report.builder()
+                .data("kept", kept)
+                .data("label", label.isPresent())
+                .data("verify_all", label.map(ChecksumCodec.Label::verifiesAll))
+                .build());
+  }
+
+  /** Empty also if it cannot be read: the superblock is shown all the same. */
+  private static Optional<ChecksumCodec.Label> label(
+      BlockDevice device, MemberMetadata metadata, Superblock superblock) {
+    long sectors = metadata.deviceSectors();
+    if (metadata.bitmapHeaders().isEmpty()
+        || !(metadata.bitmapHeaders().getFirst() instanceof BitmapHeaderRead.Valid bitmap)
+        || Long.compareUnsigned(superblock.size(), sectors) > 0
+        || Long.compareUnsigned(superblock.dataOffset(), sectors) > 0) {
+      return Optional.empty();
+    }
+    long bytes = superblock.size() * SectorRange.SECTOR_BYTES;
+    long at = superblock.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelAt(bytes);
+    if (at + ChecksumArea.BLOCK_BYTES > device.sizeBytes()
+        || at % device.blockSizes().minimum() != 0) {
+      return Optional.empty();
+    }
+    ByteBuffer block = AlignedBuffers.shared().acquire(ChecksumArea.BLOCK_BYTES);
+    try {
+      device.read(at, block.duplicate());
+      return ChecksumCodec.label(block, superblock.setUuid(), bytes, bitmap.header().slots());
+    } catch (IOException e) {
+      return Optional.empty();
+    } finally {
+      AlignedBuffers.shared().release(block);
+    }
+  }
+
+  /** The nodes that claim to use the array, or to have used it; mdadm knows nothing of claims. */
+  private static void addClaims(
+      BlockDevice device, MemberMetadata metadata, UUID array, Report.Builder report)
+      throws IOException {
+    Optional<ClaimArea> area = metadata.claimArea();
+    if (area.isEmpty()) {
+      return;
+    }
+    List<Report> claims = new ArrayList<>();
+    List<ClaimRead> reads = area.get().read(device);
+    for (int slot = 0; slot < reads.size(); slot++) {
+      switch (reads.get(slot)) {
+        case ClaimRead.Valid(ClaimBlock block) when block.array().equals(array) -> {
+          report.text("Claim of Slot " + slot, text(block));
+          claims.add(data(block));
+        }
+        case ClaimRead.Valid _, ClaimRead.Absent _ -> {}
+        case ClaimRead.Corrupt corrupt -> report.text("Claim of Slot " + slot, corrupt.toString());
+        case ClaimRead.Unsupported(int version, int _) ->
+            report.text("Claim of Slot " + slot, "version %d, unknown here".formatted(version));
+      }
+    }
+    report.items("claims", claims);
+  }
+
+  private static String text(ClaimBlock block) {
+    return "%s by %s, last written %s"
+        .formatted(
+            block.isHeld() ? "held" : "released",
+            block.owner(),
+            Instant.ofEpochMilli(block.writtenMillis()));
+  }
+
+  private static Report data(ClaimBlock block) {
+    return Report.builder()
+        .data("slot", block.slot())
+        .data("state", block.isHeld() ? "held" : "released")
+        .data("cluster", block.owner().cluster())
+        .data("node", block.owner().node())
+        .data("incarnation", block.owner().incarnation())
+        .data("ensemble", block.owner().ensemble().toString())
+        .data("epoch", block.epoch())
+        .data("interval_ms", block.intervalMillis())
+        .data("counter", block.counter())
+        .data("written", Instant.ofEpochMilli(block.writtenMillis()).toString())
+        .build();
+  }
+}

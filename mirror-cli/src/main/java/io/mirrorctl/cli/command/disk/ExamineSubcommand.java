@@ -1,0 +1,57 @@
+package io.mirrorctl.cli.command.disk;
+
+import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.daemon.Disks;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import picocli.CommandLine.Parameters;
+
+/** Looks at one disk after the other; one that cannot be read does not hide the others. */
+abstract class ExamineSubcommand extends DiskSubcommand {
+  @Parameters(arity = "1..*", paramLabel = "DISK", description = "File, block device or NBD URL.")
+  private List<String> disks;
+
+  /**
+   * Adds what a disk says to its report.
+   *
+   * @return why the disk is not as it should be; empty if it is
+   */
+  abstract Optional<String> examine(
+      BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException;
+
+  /** Prints what all the disks say, then what is wrong with some; fails if anything is. */
+  @Override
+  protected final ExitCode run(Console console) throws IOException {
+    Disks opener = disks();
+    List<Report> reports = new ArrayList<>();
+    List<Failure> failures = new ArrayList<>();
+    for (String disk : disks(disks)) {
+      try (BlockDevice device = opener.open(disk, new DeviceAccess.ReadOnly())) {
+        Report.Builder report = Report.builder();
+        Optional<String> problem = examine(device, MemberMetadata.read(device), report);
+        reports.add(report.data("problem", problem).build());
+        problem.ifPresent(
+            why -> failures.add(new Failure(ExitCode.FAILED, device.name() + ": " + why)));
+      } catch (IOException e) {
+        failures.add(Failure.of(e));
+        reports.add(
+            Report.builder()
+                .field("path", "Disk", disk)
+                .field("problem", "Problem", Failure.of(e).text())
+                .build());
+      }
+    }
+    console.print(reports);
+    failures.forEach(console::fail);
+    return failures.isEmpty() ? ExitCode.DONE : ExitCode.FAILED;
+  }
+}

@@ -1,0 +1,59 @@
+package io.mirrorctl.cli.command.server;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.Optional;
+import picocli.CommandLine;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+import tools.jackson.databind.json.JsonMapper;
+import tools.jackson.dataformat.yaml.YAMLMapper;
+import tools.jackson.dataformat.yaml.YAMLWriteFeature;
+
+@Command(
+    name = "config",
+    description = {
+      "Print a configuration file for what runs now, or check one.",
+      "It has the options that the node was started with, and its arrays with the disks that they"
+          + " have now: mirrorctl config > n1.yaml, and next time mirrorctl node --config n1.yaml."
+    })
+public final class ConfigCommand extends NodeSubcommand {
+  private static final YAMLMapper YAML =
+      YAMLMapper.builder()
+          .disable(YAMLWriteFeature.WRITE_DOC_START_MARKER, YAMLWriteFeature.SPLIT_LINES)
+          .enable(YAMLWriteFeature.MINIMIZE_QUOTES, YAMLWriteFeature.INDENT_ARRAYS_WITH_INDICATOR)
+          .build();
+
+  @Option(
+      names = "--check",
+      paramLabel = "FILE",
+      description =
+          "Only check whether a node can start with this file. Starts nothing, and needs no"
+              + " running node. Exit code 2 if the file is wrong.")
+  private Optional<Path> check;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (check.isPresent()) {
+      String[] arguments = {"node", "--config=" + check.get(), "--check"};
+      CommandLine all = root().parserOf(arguments).setErr(console.err());
+      NodeCommand node = all.parseArgs(arguments).asCommandLineList().getLast().getCommand();
+      return node.run(console);
+    }
+    Map<String, Object> keys = ask(console, new NodeRequest.Config());
+    console
+        .out()
+        .print(
+            console.isForPeople()
+                ? YAML.writeValueAsString(keys)
+                : JsonMapper.shared().writerWithDefaultPrettyPrinter().writeValueAsString(keys)
+                    + "\n");
+    console.out().flush();
+    return ExitCode.DONE;
+  }
+}

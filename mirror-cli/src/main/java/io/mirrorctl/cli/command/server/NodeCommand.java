@@ -1,0 +1,276 @@
+package io.mirrorctl.cli.command.server;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.common.net.HostAndPort;
+import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.TimeOption;
+import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.ControlSocket;
+import io.mirrorctl.node.daemon.Node;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.targets.WantedTarget;
+import java.io.IOException;
+import java.net.URLEncoder;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Option;
+import picocli.CommandLine.ParameterException;
+import picocli.CommandLine.ParseResult;
+
+@Command(
+    name = "node",
+    description = {
+      "Run a node, which serves arrays, until SIGTERM.",
+      "When it serves, it prints one line: ready name=... socket=... nbd=..., with --iscsi"
+          + " iscsi=..., with --http http=..., and in a cluster zookeeper=...",
+      "On SIGTERM it finishes its requests, stops its arrays and leaves the cluster. Exit code 1"
+          + " means that it could not leave in time: the other nodes then treat it as dead."
+    })
+public final class NodeCommand extends DiskSubcommand {
+  /** The port IANA registered for iSCSI. */
+  private static final int ISCSI_PORT = 3260;
+
+  @Option(
+      names = "--config",
+      paramLabel = "FILE",
+      description = {
+        "Read options that are not on the command line from this YAML file, a line KEY: VALUE for"
+            + " each, where KEY is its name without the dashes. The file can also have disks, arrays and"
+            + " targets: see mirrorctl help config."
+      })
+  private Optional<Path> config;
+
+  @Option(
+      names = "--name",
+      paramLabel = "NAME",
+      description =
+          "The node's name. Needed. In a cluster no other node may have it, and it must not change.")
+  private Optional<String> name;
+
+  @Option(
+      names = "--nbd",
+      paramLabel = "ADDR",
+      description =
+          "Offer the arrays over NBD at host:port or unix:PATH. Port 0 takes a free one. May be"
+              + " repeated. :port without a host listens on every interface: see --allow. At 127.0.0.1"
+              + " every user of this host can read and write, at a unix socket only users with write"
+              + " permission on it.")
+  private List<String> nbd = new ArrayList<>();
+
+  @Option(
+      names = "--iscsi",
+      paramLabel = "ADDR",
+      description =
+          "Let iSCSI initiators log in at this address, or host:port; port 3260 if left out. May be"
+              + " repeated. mirrorctl target decides what they see and which of them may log in; see"
+              + " also --allow.")
+  private List<String> iscsi = new ArrayList<>();
+
+  @Option(
+      names = "--iscsi-sessions",
+      paramLabel = "N",
+      description =
+          "Sessions of iSCSI initiators at a time; one for each path of each host to each target. If"
+              + " left out, one for each MiB of the node's heap, and 64 at least.")
+  private Optional<Integer> iscsiSessions;
+
+  @Mixin private InterlinkOptions interlink;
+
+  @Option(
+      names = "--socket",
+      paramLabel = "PATH",
+      description = "The control socket; else $MIRRORCTL_SOCKET, else the default one.")
+  private Optional<Path> socket;
+
+  @Mixin private HttpOption http;
+
+  @Mixin private NbdListenOptions tls;
+
+  @Option(
+      names = "--assemble",
+      paramLabel = "NAME=DISK,DISK",
+      description =
+          "Start this array before serving. If that fails, the node does not start. Write a comma"
+              + " inside a DISK as \\, and a backslash as \\\\. May be repeated.")
+  private List<String> assemble = new ArrayList<>();
+
+  @Option(
+      names = "--run",
+      description = "Start the arrays of --assemble although members are missing.")
+  private boolean run;
+
+  @Option(
+      names = "--readonly",
+      description = "Write nothing at all to the disks of the arrays of --assemble.")
+  private boolean readOnly;
+
+  @Option(
+      names = "--force",
+      description =
+          "Start clustered arrays of --assemble for this node alone or, with --cluster, although their"
+              + " other owner is inactive. Destroys data if another node uses them.")
+  private boolean force;
+
+  @Option(
+      names = "--coherent",
+      description =
+          "Order requests of different nodes to one block of the arrays of --assemble. Must be the same"
+              + " on all nodes. Arrays in a configuration file have a key coherent for that.")
+  private boolean coherent;
+
+  @Option(
+      names = "--disk-timeout",
+      paramLabel = "TIME|off",
+      description =
+          "If a disk has answered nothing for this time, the array continues without it: 30s if left"
+              + " out, off for no limit. A shared array waits for 20s at most, then fails a local disk on"
+              + " all nodes. The last disk with all data never fails, but requests do if its server"
+              + " is silent for 60s or refuses connections for 30s.")
+  private Optional<String> diskTimeout;
+
+  @Mixin private ClusterOptions cluster;
+
+  @Option(
+      names = "--check",
+      description =
+          "Start nothing. Only check whether a node can start with these options and this file.")
+  private boolean check;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    NodeConfig config =
+        this.config.isPresent()
+            ? config(this.config.get(), console)
+            : config(ScanConfig.NONE, List.of());
+    if (check) {
+      Node.checkTargets(config);
+      for (WantedTarget target : config.targets().wanted()) {
+        target.wrongSecrets().forEach(text -> console.note("%s", text));
+      }
+      console.print(Report.builder().line("A node can start so.").data("usable", true).build());
+      return ExitCode.DONE;
+    }
+    NbdListenOptions.warn(config.nbd(), config.tls(), config.allowed(), console);
+    NbdListenOptions.warnOfPortals(config.targets().portals(), config.allowed(), console);
+    HttpOption.warn(config.http(), console);
+    cluster.warn(console);
+    var life = new NodeLife(console);
+    Serving.onEnd(life::end);
+    Node node = life.start(config);
+    Serving.serve(node.readyLine(), console);
+    return ExitCode.DONE;
+  }
+
+  /** What the command line says, and the file where that is silent. */
+  private NodeConfig config(Path path, Console console) throws IOException {
+    NodeFile file = NodeFile.read(path, spec());
+    ParseResult typed = spec().commandLine().getParseResult();
+    List<String> all = new ArrayList<>(typed.originalArgs());
+    all.addAll(file.argumentsBeside(typed::hasMatchedOption));
+    try {
+      var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
+      NodeConfig config = config(file.scan(), file.targets());
+      if (coherent && assemble.isEmpty()) { // else it is meant for those
+        file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
+      }
+      Map<String, Object> settings = new LinkedHashMap<>(config.settings());
+      file.targetsAsWritten().ifPresent(targets -> settings.put(NodeFile.TARGETS, targets.plain()));
+      return config.withSettings(settings);
+    } catch (ParameterException e) {
+      throw new ParameterException(e.getCommandLine(), file.withPlace(e.getMessage()), e);
+    }
+  }
+
+  private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
+    String called =
+        name.orElseThrow(() ->
+            usage("Missing required option: '--name=NAME', or name: in the file of --config"));
+    if (called.isEmpty() || called.chars().anyMatch(c -> c <= ' ' || c == 127)) {
+      throw usage("the node's --name \"%s\" is empty or has a blank in it", called);
+    }
+    try {
+      List<NodeRequest.Assemble> arrays = assemble.stream().map(this::toAssemble).toList();
+      return new NodeConfig(
+          called,
+          socket
+              .map(path -> path.toAbsolutePath().normalize())
+              .or(() -> Optional.of(ControlSocket.defaultPath())),
+          NbdListenOptions.addresses(nbd),
+          tls.tls(),
+          diskTls(),
+          cluster.config(called),
+          arrays,
+          scan.without(arrays).withLast(lastDisks(called)),
+          http.address(),
+          tls.allowed(),
+          new TargetConfig(
+              iscsi.stream().map(NodeCommand::portal).toList(),
+              Optional.of(ofNode("targets", called)),
+              interlink.config(),
+              sessions(),
+              targets),
+          diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
+          NodeFile.keysOf(spec().commandLine().getParseResult()));
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+  }
+
+  private OptionalInt sessions() {
+    checkArgument(iscsiSessions.orElse(1) > 0, "--iscsi-sessions takes a number above 0");
+    return iscsiSessions.map(OptionalInt::of).orElse(OptionalInt.empty());
+  }
+
+  /** Of nodes with one name the last word counts; what it says is checked before it is believed. */
+  private static Path lastDisks(String node) throws CommandException {
+    Path file = ofNode("nodes", node);
+    return file.resolveSibling(file.getFileName() + ".json");
+  }
+
+  private static Path ofNode(String kind, String node) throws CommandException {
+    return StateDirectory.ours()
+        .resolve(kind)
+        .resolve(URLEncoder.encode(node, StandardCharsets.UTF_8));
+  }
+
+  private static Endpoint.Tcp portal(String text) {
+    try {
+      HostAndPort address = HostAndPort.fromString(text).withDefaultPort(ISCSI_PORT);
+      checkArgument(!text.isBlank(), "it would be every interface");
+      return new Endpoint.Tcp(address.getHost(), address.getPort());
+    } catch (IllegalArgumentException e) {
+      throw new IllegalArgumentException("--iscsi takes an address, or host:port, not " + text, e);
+    }
+  }
+
+  private static Duration diskTimeout(String text) {
+    return text.equalsIgnoreCase("off") ? Duration.ZERO : TimeOption.parse("--disk-timeout", text);
+  }
+
+  private NodeRequest.Assemble toAssemble(String text) {
+    AssembleOption option = AssembleOption.parse(text);
+    return new NodeRequest.Assemble(
+        ArrayNames.check(option.name()), disks(option.disks()), run, readOnly, force, coherent);
+  }
+}

@@ -1,0 +1,73 @@
+package io.mirrorctl.cli.command.server;
+
+import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.daemon.Node;
+import io.mirrorctl.node.daemon.NodeConfig;
+import java.io.IOException;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * The node of this process, between its start and the signal that ends the process. A signal that
+ * comes while the node starts lets it finish the array it is assembling, and stops it then; where
+ * that has to wait for other nodes it may be in vain, so it has a limit.
+ */
+final class NodeLife {
+  private static final long LONGEST_START_SECONDS = 30;
+
+  private final Console console;
+  private final CompletableFuture<Node> node = new CompletableFuture<>();
+  private volatile boolean ending;
+
+  NodeLife(Console console) {
+    this.console = console;
+  }
+
+  Node start(NodeConfig config) throws IOException, InterruptedException {
+    try {
+      Node started = Node.start(config, Env.system(), () -> ending);
+      node.complete(started);
+      return started;
+    } catch (IOException | RuntimeException | Error e) {
+      if (ending) {
+        node.cancel(false);
+        new CountDownLatch(1).await(); // it was stopped, so the failed start needs no report
+      }
+      throw e;
+    } finally {
+      node.cancel(false); // does nothing after a start that succeeded
+    }
+  }
+
+  /** Called when the process is about to end: by a signal, or because the node did not start. */
+  void end() {
+    boolean failed = node.isCancelled();
+    ending = true;
+    Node started;
+    try {
+      started = node.copy().orTimeout(LONGEST_START_SECONDS, TimeUnit.SECONDS).join();
+    } catch (CancellationException | CompletionException e) {
+      if (e.getCause() instanceof TimeoutException) {
+        console.fail(
+            new Failure(
+                ExitCode.FAILED,
+                "the node was told to stop while it started, and did not within %d s; it ends as if it had been killed"
+                    .formatted(LONGEST_START_SECONDS)));
+        Serving.halt(1);
+      }
+      if (!failed) {
+        Serving.halt(0);
+      }
+      return;
+    }
+    Serving.end(started, console);
+  }
+}

@@ -1,0 +1,88 @@
+package io.mirrorctl.cli.command.watch;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.TimeSpan;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayLocks;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Parameters;
+
+@Command(
+    name = "locks",
+    description = {
+      "Show the locks by which nodes share an array.",
+      "For each: which nodes hold it or wait for it, and for how long."
+    })
+public final class LocksCommand extends NodeSubcommand {
+  @Parameters(
+      paramLabel = "NAME",
+      arity = "0..1",
+      description = "The array; all that are shared if left out.")
+  private Optional<String> name;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    List<ArrayLocks> arrays = ask(console, new NodeRequest.Locks(name.map(this::array)));
+    console.print(locks(arrays));
+    return ExitCode.DONE;
+  }
+
+  /** The locks of shared arrays. */
+  private static Report locks(List<ArrayLocks> arrays) {
+    Report.Builder report = Report.builder();
+    if (arrays.isEmpty()) {
+      report.line("no shared arrays");
+    }
+    return report.items("arrays", arrays.stream().map(LocksCommand::locks).toList()).build();
+  }
+
+  private static Report locks(ArrayLocks array) {
+    return Report.builder()
+        .line("%s, generation %d".formatted(array.name(), array.generation()))
+        .data("name", array.name())
+        .data("lockspace", array.lockspace())
+        .data("generation", array.generation())
+        .table("locks", array.locks().stream().map(LocksCommand::lock).toList())
+        .build();
+  }
+
+  private static Report lock(ArrayLocks.Entry lock) {
+    return Report.builder()
+        .field("resource", "Resource", lock.resource())
+        .field("slot", "Slot", lock.slot())
+        .field("node", "Node", lock.node(), lock.node().orElse("?"))
+        .field("state", "State", lock.state())
+        .field("granted", "Has", lock.granted(), lock.granted().orElse("-"))
+        .field("requested", "Wants", lock.requested(), lock.requested().orElse("-"))
+        .field("place", "Place", lock.place(), text(lock.place()))
+        .field("valueValid", "Value", lock.valueValid(), lock.valueValid() ? "valid" : "lost")
+        .field("waitMillis", "Waits", lock.waitMillis(), text(lock.waitMillis()))
+        .field(
+            "heldAtLeastMillis",
+            "Held at least",
+            lock.heldAtLeastMillis(),
+            text(lock.heldAtLeastMillis()))
+        .field(
+            "behind",
+            "Behind",
+            lock.behind(),
+            lock.behind().isEmpty() ? "-" : String.join(", ", lock.behind()))
+        .build();
+  }
+
+  private static String text(OptionalInt number) {
+    return number.isPresent() ? Integer.toString(number.getAsInt()) : "-";
+  }
+
+  private static String text(OptionalLong millis) {
+    return millis.isPresent() ? TimeSpan.text(millis.getAsLong()) : "-";
+  }
+}

@@ -1,0 +1,235 @@
+package io.mirrorctl.cli.command.watch;
+
+import io.mirrorctl.cli.command.base.Guess;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Tone;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Severity;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.Iterator;
+import java.util.LinkedHashSet;
+import java.util.Optional;
+import java.util.Set;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "monitor",
+    description = {
+      "Show what is wrong, then events as they happen.",
+      "It ends when it is interrupted, or with the node."
+    })
+public final class MonitorCommand extends NodeSubcommand {
+  private static final Duration PAUSE = Duration.ofSeconds(1);
+
+  @Option(
+      names = "--event",
+      paramLabel = "NAME",
+      split = ",",
+      completionCandidates = EventNames.class,
+      description =
+          "Only events of this name. May be repeated. mirrorctl help events explains them.")
+  private Set<String> names = new LinkedHashSet<>();
+
+  @Option(
+      names = "--min-severity",
+      paramLabel = "SEVERITY",
+      description =
+          "Only events of this severity or above: ${COMPLETION-CANDIDATES}. If left out, people see"
+              + " all but debug.")
+  private Optional<Severity> least;
+
+  @Option(
+      names = "--exec",
+      paramLabel = "CMD",
+      description = {
+        "Run this shell command for each event, one after the other, as CMD EVENT ARRAY DISK. The"
+            + " event is a line of JSON on its standard input, and is in MIRRORCTL_EVENT, _SEVERITY,"
+            + " _ARRAY, _DISK, _NODE, _ACTION, _TIME, _MESSAGE and _STATE, which is true for what is"
+            + " wrong already. MIRRORCTL_SOCKET is the node's. The output goes to standard error. If"
+            + " the command fails, monitor reports it and continues. While 1000 events wait for the"
+            + " command, it misses further ones, and an event events-lost gives their number."
+      })
+  private Optional<String> exec;
+
+  @Option(
+      names = "--exec-timeout",
+      paramLabel = "TIME",
+      defaultValue = "60s",
+      description = "Kill the command after this time: 30s, 5m; ${DEFAULT-VALUE} if left out.")
+  private String limit;
+
+  @Option(
+      names = "--reconnect",
+      description =
+          "If the node is not running, or ends, wait for it. What was reported is not repeated.")
+  private boolean reconnect;
+
+  /** For completion. */
+  static final class EventNames implements Iterable<String> {
+    @Override
+    public Iterator<String> iterator() {
+      return NodeEvent.names().iterator();
+    }
+  }
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    checkNames();
+    Optional<EventCommands.Settings> settings =
+        exec.map(command -> new EventCommands.Settings(command, limit()));
+    NodeClient node = node();
+    Env env = Env.system();
+    try (EventCommands commands =
+        settings.isPresent()
+            ? new EventCommands(settings.get(), node.socket(), console, env)
+            : null) {
+      var told = new ToldTroubles();
+      NodeClient.Progress<NodeEvent> listener =
+          event -> {
+            if (!told.isNew(event) || !isWanted(event)) {
+              return;
+            }
+            if (isShown(event, console)) {
+              tell(console, event);
+            }
+            if (commands != null) {
+              commands.run(event); // which is of use also when nobody reads
+            } else {
+              console.checkOut();
+            }
+          };
+      while (true) {
+        try {
+          listen(node, listener, console);
+          return ExitCode.DONE;
+        } catch (CommandException e) {
+          if (!reconnect || e.code() != ExitCode.NO_NODE) {
+            throw e;
+          }
+          env.sleep(PAUSE);
+        }
+      }
+    }
+  }
+
+  private void checkNames() {
+    for (String name : names) {
+      if (!NodeEvent.names().contains(name)) {
+        throw usage(
+            "no event %s%s",
+            name,
+            Guess.of(name, NodeEvent.names()).map("; did you mean %s?"::formatted).orElse(""));
+      }
+    }
+  }
+
+  private boolean isWanted(NodeEvent event) {
+    return (names.isEmpty() || names.contains(event.event()))
+        && event.severity().compareTo(least.orElse(Severity.DEBUG)) >= 0;
+  }
+
+  /** People see bookkeeping only if they ask for it. */
+  private boolean isShown(NodeEvent event, Console console) {
+    return !console.isForPeople()
+        || event.severity() != Severity.DEBUG
+        || least.isPresent()
+        || !names.isEmpty();
+  }
+
+  private static void listen(
+      NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
+      throws IOException, InterruptedException {
+    try {
+      ask(node, listener, console);
+    } catch (NodeClient.NodeEnded e) {
+      throw new CommandException(
+          ExitCode.NO_NODE,
+          "the node at %s has ended, and with it what it had to tell; see its log if nobody stopped it"
+              .formatted(node.socket()),
+          e);
+    }
+  }
+
+  private static void ask(NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
+      throws IOException, InterruptedException {
+    try {
+      node.ask(new NodeRequest.Monitor(true), NodeEvent.class, listener);
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      console.note("the node is of an older release and tells only what happens from now on");
+      node.ask(new NodeRequest.Monitor(), NodeEvent.class, listener);
+    }
+  }
+
+  private Duration limit() {
+    Duration time = time("--exec-timeout", limit);
+    if (time.isZero()) {
+      throw usage("--exec-timeout takes a time above 0");
+    }
+    return time;
+  }
+
+  private static void tell(Console console, NodeEvent event) {
+    console
+        .out()
+        .println(
+            !console.isForPeople()
+                ? event.toJson()
+                : console.colours() ? tone(event).paint(text(event)) : text(event));
+    console.out().flush();
+  }
+
+  private static Tone tone(NodeEvent event) {
+    return switch (event.severity()) {
+      case DEBUG, INFO -> Tone.PLAIN;
+      case WARNING -> Tone.WARNING;
+      case CRITICAL -> Tone.BAD;
+    };
+  }
+
+  private static String text(NodeEvent event) {
+    return PlainText.of(
+        "%s %s: %s"
+            .formatted(
+                event.time().replaceFirst("\\.[0-9]+Z$", "Z"), event.event(), event.sentence()));
+  }
+
+  /**
+   * Troubles already shown, so that they are not reported again when a node is back.
+   *
+   * <p>Threading: one thread.
+   */
+  static final class ToldTroubles {
+    /** After these an array may get into the same trouble anew. */
+    private static final Set<String> BETTER =
+        Set.of("member-in-sync", "member-removed", "array-stopped");
+
+    private final Set<Trouble> told = new HashSet<>();
+
+    private record Trouble(String event, String array, String disk, String node) {}
+
+    /** Whether an event is news; changes always are. */
+    boolean isNew(NodeEvent event) {
+      if (BETTER.contains(event.event())) {
+        told.removeIf(trouble -> trouble.array().equals(event.array()));
+      }
+      boolean first =
+          told.add(
+              new Trouble(
+                  event.event(), event.array(), event.disk().orElse(""), event.node().orElse("")));
+      return first || !event.state();
+    }
+  }
+}

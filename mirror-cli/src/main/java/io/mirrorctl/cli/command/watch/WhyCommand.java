@@ -1,0 +1,68 @@
+package io.mirrorctl.cli.command.watch;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Waiter;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Parameters;
+
+@Command(
+    name = "why",
+    description = {
+      "Show what is waiting, for what, since when, and what to do.",
+      "That is about clients and commands of this node, and the node itself."
+    })
+public final class WhyCommand extends NodeSubcommand {
+  @Parameters(
+      paramLabel = "NAME",
+      arity = "0..1",
+      description = "The array; all of them, and the node itself, if left out.")
+  private Optional<String> name;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    List<Waiter> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
+    console.print(report(console, waiters));
+    return ExitCode.DONE;
+  }
+
+  /** What is waiting for what. */
+  private static Report report(Console console, List<Waiter> waiters) {
+    Report.Builder report = Report.builder();
+    if (!console.isForPeople()) {
+      return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
+    }
+    if (waiters.isEmpty()) {
+      report.line("nothing waits");
+    }
+    waiters.forEach(
+        waiter -> addLines(waiter, "", waiter.array().map(name -> name + ": ").orElse(""), report));
+    return report.build();
+  }
+
+  private static Report waiter(Waiter waiter) {
+    return Report.builder()
+        .data("array", waiter.array())
+        .data("who", waiter.who())
+        .data("what", waiter.what())
+        .data("by", waiter.by())
+        .data("millis", waiter.millis())
+        .data("atLeast", waiter.atLeast())
+        .data("advice", waiter.advice())
+        .items("because", waiter.because().stream().map(WhyCommand::waiter).toList())
+        .build();
+  }
+
+  private static void addLines(Waiter waiter, String indent, String lead, Report.Builder to) {
+    to.line(indent + lead + WaitingNotes.sentence(waiter));
+    waiter.advice().ifPresent(advice -> to.line("%s  (%s)".formatted(indent, advice)));
+    waiter.because().forEach(reason -> addLines(reason, indent + "  ", "as ", to));
+  }
+}

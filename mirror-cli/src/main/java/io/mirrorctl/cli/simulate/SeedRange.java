@@ -1,0 +1,89 @@
+package io.mirrorctl.cli.simulate;
+
+import io.mirrorctl.dlm.simulation.Profile;
+import io.mirrorctl.dlm.simulation.SystemSimulation;
+import io.mirrorctl.dlm.simulation.SystemSimulation.Life;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+
+/** Lives from one seed to another, on all processors, up to the first finding. */
+final class SeedRange {
+  private final Optional<Profile> profile;
+  private final long end;
+  private final ExecutorService threads;
+  private long next;
+  private long done;
+  private long steps;
+  private long faults;
+  private Duration time = Duration.ZERO;
+  private Optional<Life> finding = Optional.empty();
+
+  /**
+   * Begins.
+   *
+   * @param profile that of each seed if empty
+   */
+  SeedRange(Optional<Profile> profile, long first, long count) {
+    this.profile = profile;
+    this.next = first;
+    this.end = first + count;
+    int processors = Runtime.getRuntime().availableProcessors();
+    this.threads =
+        Executors.newFixedThreadPool(
+            processors, Thread.ofPlatform().daemon().name("simulation-", 0).factory());
+    for (int i = 0; i < processors; i++) {
+      threads.execute(this::work);
+    }
+    threads.shutdown();
+  }
+
+  private void work() {
+    for (Optional<Long> taken = take(); taken.isPresent(); taken = take()) {
+      long seed = taken.get();
+      add(SystemSimulation.run(profile.orElseGet(() -> Profile.of(seed)), seed));
+    }
+  }
+
+  private synchronized Optional<Long> take() {
+    return next == end || finding.isPresent() ? Optional.empty() : Optional.of(next++);
+  }
+
+  private synchronized void add(Life life) {
+    done++;
+    steps += life.steps();
+    faults += life.faults();
+    time = time.plus(life.time());
+    if (life.finding().isPresent() && finding.filter(one -> one.seed() < life.seed()).isEmpty()) {
+      finding = Optional.of(life);
+    }
+  }
+
+  /** Whether all have ended within this time. */
+  boolean awaitEnd(Duration limit) throws InterruptedException {
+    return threads.awaitTermination(limit.toMillis(), TimeUnit.MILLISECONDS);
+  }
+
+  synchronized long done() {
+    return done;
+  }
+
+  synchronized long steps() {
+    return steps;
+  }
+
+  synchronized long faults() {
+    return faults;
+  }
+
+  /** Virtual time of all of them. */
+  synchronized Duration time() {
+    return time;
+  }
+
+  synchronized Optional<Life> finding() {
+    return finding;
+  }
+}

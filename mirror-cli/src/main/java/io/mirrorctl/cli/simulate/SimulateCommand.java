@@ -1,0 +1,164 @@
+package io.mirrorctl.cli.simulate;
+
+import com.google.common.base.Joiner;
+import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Progress;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.simulation.Profile;
+import io.mirrorctl.dlm.simulation.SystemSimulation;
+import io.mirrorctl.dlm.simulation.SystemSimulation.Life;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "simulate",
+    description = {
+      "Run simulated clusters, with faults at bad moments.",
+      "Checks that nothing is lost."
+    })
+public final class SimulateCommand extends Subcommand {
+  private static final String LOG_LEVEL = "mirrorctl.log";
+  private static final int LAST_EVENTS = 40;
+
+  @Option(
+      names = "--seeds",
+      paramLabel = "N",
+      description = "How many lives; each comes from a seed (default: 1000, with --seed 1).")
+  private Optional<Long> seeds;
+
+  @Option(
+      names = "--seed",
+      paramLabel = "S",
+      description = "The first seed; the same seed gives the same life (default: 1).")
+  private Optional<Long> seed;
+
+  @Option(
+      names = "--profile",
+      paramLabel = "NAME",
+      description = "The kind of life: which faults, how much load (default: by the seed).")
+  private Optional<String> profile;
+
+  @Option(names = "--trace", description = "Print everything that happens in one life.")
+  private boolean trace;
+
+  @Override
+  protected ExitCode run(Console console) throws CommandException, InterruptedException {
+    if (System.getProperty(LOG_LEVEL, "").isEmpty()) {
+      System.setProperty(LOG_LEVEL, "off"); // what simulated nodes complain of is no news
+    }
+    long first = seed.orElse(1L);
+    long count = seeds.orElse(seed.isPresent() || trace ? 1L : 1000L);
+    if (count < 1) {
+      throw usage("--seeds %d: there has to be at least one", count);
+    }
+    if (!Thread.class.getModule().isOpen("java.lang", SystemSimulation.class.getModule())) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "Java does not let a simulation continue its threads; run it by bin/mirrorctl, or with"
+              + " --add-opens=java.base/java.lang=ALL-UNNAMED");
+    }
+    Optional<Profile> chosen = profile.map(this::named);
+    if (trace) {
+      if (count > 1) {
+        throw usage("--trace shows one life; leave out --seeds, or say 1");
+      }
+      Life life =
+          SystemSimulation.run(
+              chosen.orElseGet(() -> Profile.of(first)),
+              first,
+              line -> console.out().println(PlainText.of(line)));
+      console.out().flush();
+      return verdict(console, life.finding().isPresent() ? Optional.of(life) : Optional.empty());
+    }
+    return runAll(console, chosen, first, count);
+  }
+
+  private Profile named(String name) {
+    return Profile.find(name)
+        .orElseThrow(() ->
+            usage(
+                "--profile %s: there is none of that name; there are %s",
+                name, Joiner.on(", ").join(Profile.ALL)));
+  }
+
+  private ExitCode runAll(Console console, Optional<Profile> chosen, long first, long count)
+      throws InterruptedException {
+    Env env = Env.system();
+    long begin = env.ticker().read();
+    var lives = new SeedRange(chosen, first, count);
+    try (Progress progress = console.progress(env)) {
+      while (!lives.awaitEnd(Duration.ofMillis(200))) {
+        progress.at("simulating", 100.0 * lives.done() / count, told(lives, begin, env));
+      }
+    }
+    double seconds = seconds(begin, env);
+    console.print(
+        Report.builder()
+            .field("seeds", "lives", lives.done())
+            .field("steps", "steps", lives.steps())
+            .field("faults", "faults", lives.faults())
+            .field("virtualSeconds", "virtual time", lives.time().toSeconds(), hours(lives.time()))
+            .field("seconds", "took", seconds, "%.1f s".formatted(seconds))
+            .data("finding", lives.finding().map(Life::seed))
+            .build());
+    return verdict(console, lives.finding());
+  }
+
+  private static String told(SeedRange lives, long begin, Env env) {
+    return "%d lives, %d faults, %s, %.0f steps/s"
+        .formatted(
+            lives.done(),
+            lives.faults(),
+            hours(lives.time()),
+            lives.steps() / Math.max(0.001, seconds(begin, env)));
+  }
+
+  private static double seconds(long begin, Env env) {
+    return (env.ticker().read() - begin) / (double) TimeUnit.SECONDS.toNanos(1);
+  }
+
+  private static String hours(Duration time) {
+    return "%.1f h".formatted(time.toSeconds() / 3600.0);
+  }
+
+  private static ExitCode verdict(Console console, Optional<Life> finding) {
+    if (finding.isEmpty()) {
+      return ExitCode.DONE;
+    }
+    long found = finding.get().seed();
+    Deque<String> last = new ArrayDeque<>();
+    Life again =
+        SystemSimulation.run(
+            finding.get().profile(),
+            found,
+            line -> {
+              if (last.size() == LAST_EVENTS) {
+                last.removeFirst();
+              }
+              last.addLast(line);
+            });
+    last.forEach(line -> console.err().println(PlainText.of(line)));
+    console
+        .err()
+        .println(
+            PlainText.of(
+                "mirrorctl: seed %d: %s; mirrorctl simulate --profile %s --seed %d --trace tells all of it"
+                    .formatted(
+                        found,
+                        again.finding().or(finding.get()::finding).orElseThrow().getMessage(),
+                        again.profile(),
+                        found)));
+    console.err().flush();
+    return ExitCode.FAILED;
+  }
+}

@@ -1,0 +1,94 @@
+package io.mirrorctl.cli.soak;
+
+import com.google.common.io.MoreFiles;
+import com.google.common.io.RecursiveDeleteOption;
+import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.stream.Collectors;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "soak",
+    description = {
+      "Run nodes under load while things fail.",
+      "Three nodes have one mirror. Nodes are killed, put to sleep and ejected, disks fail"
+          + " and come back, and ZooKeeper is away. Then it judges whether anything was lost. If"
+          + " so, all files stay for those who look into it."
+    })
+public final class SoakCommand extends Subcommand {
+  @Option(
+      names = "--minutes",
+      paramLabel = "N",
+      defaultValue = "10",
+      description = "For how long faults are made (default: ${DEFAULT-VALUE}).")
+  private int minutes;
+
+  @Option(
+      names = "--seed",
+      paramLabel = "N",
+      description = "Choose the faults as a run did that printed this seed.")
+  private Optional<Long> seed;
+
+  @Option(names = "--verbose", description = "Print a line for each fault.")
+  private boolean verbose;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (minutes < 1) {
+      throw usage("--minutes %d: at least one is needed", minutes);
+    }
+    logErrorsOnly(); // that a connection is lost is no news here
+    Env env = Env.system();
+    long start = env.millis();
+    long chosen = seed.orElseGet(() -> (long) env.random().nextInt(1_000_000_000));
+    Path directory = Files.createTempDirectory("soak-");
+    console.note("seed %d, files in %s", chosen, directory);
+    var soak = new Soak(line -> tell(console, env.millis() - start, line), env);
+    Soak.Outcome outcome = soak.run(new Soak.Wish(Duration.ofMinutes(minutes), chosen, directory));
+    console.print(report(outcome, chosen, directory));
+    if (outcome.violation().isPresent()) {
+      return ExitCode.FAILED;
+    }
+    MoreFiles.deleteRecursively(directory, RecursiveDeleteOption.ALLOW_INSECURE);
+    return ExitCode.DONE;
+  }
+
+  private void tell(Console console, long millis, String line) {
+    if (verbose) {
+      console.err().printf("%6.1f s  %s%n", millis / 1000.0, PlainText.of(line));
+      console.err().flush();
+    }
+  }
+
+  private static Report report(Soak.Outcome outcome, long seed, Path directory) {
+    String faults =
+        outcome.faults().entrySet().stream()
+            .map(fault -> fault.getValue() + " " + fault.getKey())
+            .collect(Collectors.joining(", "));
+    int count = outcome.faults().values().stream().mapToInt(Integer::intValue).sum();
+    String verdict =
+        outcome
+            .violation()
+            .map(violation -> "FAILED: %s; everything is in %s".formatted(violation, directory))
+            .orElse("held: nothing was lost, nothing hung, the disks are equal");
+    return Report.builder()
+        .field("held", "Verdict", outcome.violation().isEmpty(), verdict)
+        .data("violation", outcome.violation())
+        .field("seed", "Seed", seed)
+        .field("faults", "Faults", count, "%d: %s".formatted(count, faults))
+        .field("writes", "Writes acknowledged", outcome.writes())
+        .field("reads", "Reads verified", outcome.reads(), outcome.reads() + " of 64 KiB")
+        .field("takeovers", "Takeovers", outcome.takeovers())
+        .build();
+  }
+}

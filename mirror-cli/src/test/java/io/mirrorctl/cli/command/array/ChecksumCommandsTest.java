@@ -1,0 +1,261 @@
+package io.mirrorctl.cli.command.array;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.CommandRig;
+import io.mirrorctl.cli.command.Http;
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.NewArray;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import tools.jackson.databind.JsonNode;
+
+/** Checksums as operators meet them. */
+class ChecksumCommandsTest {
+  private static final int BLOCK = 4096;
+
+  @TempDir Path directory;
+  private NodeRig rig;
+  private Path a;
+  private Path b;
+
+  @BeforeEach
+  void start() throws IOException, InterruptedException {
+    rig = NodeRig.start(directory);
+    a = rig.file("a", NodeRig.DISK_BYTES);
+    b = rig.file("b", NodeRig.DISK_BYTES);
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    rig.close();
+  }
+
+  private static Cli.Run ended(int code, Cli.Run run) {
+    assertThat(run.code()).as(run.out() + run.err()).isEqualTo(code);
+    return run;
+  }
+
+  private Cli.Run done(Object... arguments) {
+    return ended(0, rig.run(arguments));
+  }
+
+  private Cli.Run failed(Object... arguments) {
+    return ended(1, rig.run(arguments));
+  }
+
+  private void covered() {
+    ended(0, Cli.run("create", "m", a, b, "--checksums"));
+    done("assemble", "m", a, b);
+    done("wait", "m", "--for", "checksums");
+  }
+
+  private JsonNode detail() {
+    return done("detail", "m", "--json").json();
+  }
+
+  private double metric(String sample) throws IOException, InterruptedException {
+    return Http.value(Http.get(rig.node().httpAddress().orElseThrow(), "/metrics").body(), sample);
+  }
+
+  private static void spoil(Path disk, int block, String text) throws IOException {
+    long data = Cli.run("examine", disk, "--json").json().get("data_offset").asLong() * 512;
+    NodeRig.overwrite(disk, data + (long) block * BLOCK, text);
+  }
+
+  @Test
+  void aCheckNamesTheWrongDiskAndMendsItOnlyIfAsked() throws Exception {
+    covered();
+    spoil(a, 3, "rot");
+    spoil(b, 5, "rot");
+
+    assertThat(failed("check", "m").out())
+        .contains(
+            "1 KiB differ\n",
+            "sectors 24..24 differ: %s / %s; wrong: %s\n".formatted(a, b, a),
+            "sectors 40..40 differ: %s / %s; wrong: %s\n".formatted(a, b, b),
+            "mirrorctl check m --mend");
+    JsonNode found = failed("check", "m", "--json").json();
+    assertThat(found.at("/mismatches/0/wrong/0").asString()).isEqualTo(a.toString());
+    assertThat(found.get("mendedBytes").asLong()).isZero();
+
+    assertThat(done("check", "m", "--mend").out())
+        .contains("1 KiB differed and were mended", "mirrorctl replace m %s --with".formatted(a));
+
+    assertThat(done("check", "m").out()).endsWith("no differences\n");
+    assertThat(detail().at("/members/1/wrongBlocks").asLong()).isOne();
+    assertThat(done("detail", "m").out())
+        .contains("in-sync, 1 wrong block", "on, 100 % covered, cached reads are verified");
+    assertThat(metric("mirrorctl_disk_wrong_blocks_total{array=\"m\",disk=\"%s\"}".formatted(a)))
+        .isOne();
+    assertThat(metric("mirrorctl_array_checksums_covered_bytes{array=\"m\"}"))
+        .isEqualTo(detail().get("sizeBytes").asDouble());
+  }
+
+  @Test
+  void whatMatchesOnNoDiskFailsEachCheckUntilARepair() throws Exception {
+    covered();
+    spoil(a, 1, "same");
+    spoil(b, 1, "same");
+    spoil(a, 4, "one");
+    spoil(b, 4, "other");
+    spoil(b, 7, "rot");
+
+    assertThat(failed("check", "m", "--mend").out())
+        .contains(
+            "1 KiB differed, of which 512 bytes were mended; 8 KiB match their checksums on no disk",
+            "sectors 8..15 do not match their checksum, and no disk has other data",
+            "sectors 32..32 differ: %s / %s; none matches the checksum".formatted(a, b),
+            "mirrorctl repair m");
+    assertThat(detail().at("/checksums/unresolvedBlocks").asLong()).isEqualTo(2);
+    assertThat(metric("mirrorctl_array_unresolved_blocks_total{array=\"m\"}")).isEqualTo(2);
+    assertThat(failed("check", "m", "--json").json().get("checksumErrorBytes").asLong())
+        .isEqualTo(2 * BLOCK);
+
+    assertThat(done("repair", "m").out()).contains("has new checksums now");
+
+    done("check", "m");
+  }
+
+  @Test
+  void aRepairFromTheWrongDiskSaysSo() throws IOException {
+    covered();
+    spoil(a, 1, "rot");
+    assertThat(done("repair", "m", "--from", b).err()).doesNotContain("proved wrong");
+    spoil(a, 1, "rot");
+
+    assertThat(done("repair", "m", "--from", a).err()).contains(a + " that checksums proved wrong");
+  }
+
+  @Test
+  void equalDisksThatMatchNoChecksumFailACheck() throws IOException {
+    covered();
+    spoil(a, 1, "same");
+    spoil(b, 1, "same");
+
+    assertThat(failed("check", "m", "--mend").out()).contains("no differences; 4 KiB match");
+  }
+
+  @Test
+  void withoutChecksumsMendingIsAPlainCheck() throws IOException {
+    rig.mirror();
+    spoil(b, 1, "rot");
+
+    assertThat(failed("check", "m", "--mend").out()).isEqualTo(failed("check", "m").out());
+    assertThat(detail().get("checksums").isNull()).isTrue();
+    assertThat(Cli.run("examine", a, "--json").json().get("checksums").isNull()).isTrue();
+  }
+
+  @Test
+  void anArrayThatFillsItsDisksGetsChecksumsByTheAdviceAndLosesThemAgain() throws IOException {
+    rig.mirror();
+    assertThat(failed("wait", "m", "--for", "checksums").err()).contains("--checksums on");
+    assertThat(failed("grow", "m", "--verify-reads", "all").err()).contains("--checksums on");
+    String refusal = failed("grow", "m", "--checksums", "on").err();
+    assertThat(failed("grow", "m", "--checksums", "on", "--dry-run").err()).isEqualTo(refusal);
+    Matcher advice = Pattern.compile("mirrorctl (grow m --size .*)").matcher(refusal);
+    assertThat(advice.find()).as(refusal).isTrue();
+    done((Object[]) advice.group(1).split(" "));
+
+    assertThat(done("grow", "m", "--checksums", "on", "--dry-run").out()).contains("would get");
+    assertThat(detail().get("checksums").isNull()).isTrue();
+    assertThat(done("grow", "m", "--checksums", "on", "--wait").out()).contains("100 % covered");
+    done("grow", "m", "--verify-reads", "all");
+    done("grow", "m", "--checksums", "on");
+
+    assertThat(detail().at("/checksums/verifyReads").asString()).isEqualTo("all");
+    assertThat(Cli.run("examine", a, "--json").json().get("checksums").toString())
+        .isEqualTo("{\"kept\":true,\"label\":true,\"verify_all\":true}");
+    assertThat(done("grow", "m", "--size", "4M", "--force", "--dry-run").out())
+        .contains("checksums would be made anew");
+    assertThat(failed("grow", "m", "--bitmap", "none").err()).contains("--checksums off");
+    assertThat(done("grow", "m", "--checksums", "off").out()).startsWith("checksums: off\n");
+    done("grow", "m", "--bitmap", "none");
+  }
+
+  @Test
+  void checksumsThatAreNotMadeYetHoldNothingUp() throws IOException {
+    rig.mirror();
+    done("grow", "m", "--size", "4M", "--force");
+    done("sync", "m", "--pause");
+    done("grow", "m", "--checksums", "on");
+
+    done("wait", "m", "--for", "in-sync");
+    assertThat(detail().at("/sync/action").asString()).isEqualTo("checksums");
+    assertThat(done("status", "--test").out()).contains("m : clean", "checksums 0.0 %, paused");
+    assertThat(done("why").out()).doesNotContain("paused");
+    assertThat(failed("wait", "m", "--for", "checksums", "--timeout", "1ms").err())
+        .contains("not covered");
+
+    done("replace", "m", b, "--with", rig.file("c", NodeRig.DISK_BYTES));
+    assertThat(detail().at("/sync/action").asString()).isEqualTo("recovery");
+    done("sync", "m", "--resume");
+    done("wait", "m", "--for", "checksums");
+  }
+
+  @Test
+  void aProgramMakesAnArrayWithChecksums() throws IOException {
+    LocalMirror.create(
+            NewArray.of("m", a.toString(), b.toString())
+                .withChecksums(Checksums.Verify.ALL)
+                .withAssumeClean())
+        .close();
+
+    done("assemble", "m", a, b);
+
+    assertThat(detail().at("/checksums/verifyReads").asString()).isEqualTo("all");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "create m A B --verify-reads all, needs --checksums",
+    "create m A B --checksums --bitmap none, need a write-intent bitmap",
+    "create m A B --checksums --cluster c --verify-reads cached, are not verified",
+    "grow m --checksums off --verify-reads all, contradict",
+    "grow m --checksums on --size max, go alone"
+  })
+  void whatCannotBeMeantIsRefused(String line, String why) {
+    Object[] words = line.replace("A B", a + " " + b).split(" ");
+
+    assertThat(ended(2, Cli.run(words)).err()).contains(why);
+  }
+
+  @Test
+  void otherNodesSeeChecksumsBeingMadeAndKeepThemFromMoving() throws Exception {
+    ended(0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        var one = CommandRig.start(zookeeper, directory, "n1");
+        var two = CommandRig.start(zookeeper, directory, "n2")) {
+      one.done("assemble", "m", a, b);
+      two.done("assemble", "m", a, b);
+      assertThat(ended(1, one.run("grow", "m", "--checksums", "on", "--dry-run")).err())
+          .contains("these have: n2");
+      two.done("stop", "m");
+      one.done("sync", "m", "--min", "1K", "--max", "1K");
+      one.done("grow", "m", "--checksums", "on");
+      two.done("assemble", "m", a, b);
+
+      await().until(() -> two.done("status").out().contains("checksums by n1"));
+      assertThat(two.done("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
+      assertThat(two.done("detail", "m").out()).contains("reads are not verified");
+      assertThat(ended(1, one.run("grow", "m", "--size", "4M", "--force", "--dry-run")).err())
+          .contains("these have: n2");
+      assertThat(ended(1, one.run("grow", "m", "--verify-reads", "cached")).err())
+          .contains("are not verified");
+    }
+  }
+}

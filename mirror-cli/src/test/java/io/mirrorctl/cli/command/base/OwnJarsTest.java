@@ -1,0 +1,65 @@
+package io.mirrorctl.cli.command.base;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.net.URL;
+import java.net.URLClassLoader;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.jar.Attributes;
+import java.util.jar.JarOutputStream;
+import java.util.jar.Manifest;
+import java.util.zip.ZipEntry;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class OwnJarsTest {
+  private static final String LATE = Late.class.getName();
+
+  @TempDir Path directory;
+  private URL program;
+  private Path library;
+
+  /** Needed when the files are gone. */
+  private static final class Late {}
+
+  /** A program that has a class in another file, as its manifest says. */
+  @BeforeEach
+  void makeJars() throws IOException {
+    library = directory.resolve("library.jar");
+    try (var jar = new JarOutputStream(Files.newOutputStream(library));
+        InputStream code = Late.class.getResourceAsStream("OwnJarsTest$Late.class")) {
+      jar.putNextEntry(new ZipEntry(LATE.replace('.', '/') + ".class"));
+      code.transferTo(jar);
+    }
+    var manifest = new Manifest();
+    manifest.getMainAttributes().put(Attributes.Name.MANIFEST_VERSION, "1.0");
+    manifest.getMainAttributes().put(Attributes.Name.CLASS_PATH, "library.jar");
+    Path main = directory.resolve("program.jar");
+    new JarOutputStream(Files.newOutputStream(main), manifest).close();
+    program = main.toUri().toURL();
+  }
+
+  @Test
+  void aClassIsFoundThoughItsFileWasRemoved() throws Exception {
+    try (var classes =
+        new URLClassLoader(new URL[] {program}, ClassLoader.getPlatformClassLoader())) {
+      Serving.openJars(classes);
+      Files.delete(library);
+      assertThat(classes.loadClass(LATE).getClassLoader()).isEqualTo(classes);
+    }
+  }
+
+  @Test
+  void whatWasNotOpenedIsLost() throws Exception {
+    try (var classes =
+        new URLClassLoader(new URL[] {program}, ClassLoader.getPlatformClassLoader())) {
+      Files.delete(library);
+      assertThatThrownBy(() -> classes.loadClass(LATE)).isInstanceOf(ClassNotFoundException.class);
+    }
+  }
+}

@@ -1,0 +1,460 @@
+package io.mirrorctl.cli.command.cluster;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.CommandRig;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.SplittableRandom;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.FutureTask;
+import org.awaitility.Awaitility;
+import org.awaitility.core.ConditionFactory;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
+
+/** Two nodes, with a real ZooKeeper between them, and what operators do with them. */
+class ClusterCommandsTest {
+  @TempDir Path directory;
+  private EmbeddedZooKeeper zookeeper;
+  private CommandRig one;
+  private CommandRig two;
+  private List<Path> disks;
+
+  @BeforeEach
+  void start() throws IOException, InterruptedException, StoreException {
+    zookeeper =
+        EmbeddedZooKeeper.start(
+            EmbeddedZooKeeper.Options.in(directory.resolve("zk")).withTick(Duration.ofSeconds(1)));
+    one = CommandRig.start(zookeeper, directory, "n1");
+    two = CommandRig.start(zookeeper, directory, "n2");
+    soon().until(() -> members(one).get("stage").asString().equals("STABLE"));
+    disks = members(BitmapKind.CLUSTERED, "a", "b");
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    try {
+      two.close();
+    } finally {
+      try {
+        one.close();
+      } finally {
+        zookeeper.close();
+      }
+    }
+  }
+
+  private List<Path> members(BitmapKind kind, String... names) throws IOException {
+    return CommandRig.disks(directory, kind, names);
+  }
+
+  private void assembleOnBoth() {
+    one.done("assemble", "m", disks.get(0), disks.get(1));
+    two.done("assemble", "m", disks.get(0), disks.get(1));
+  }
+
+  private static NbdDevice connect(CommandRig node) throws IOException {
+    return NbdDevice.connect(
+        NbdUri.parse(node.uri("m")),
+        NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO),
+        Env.system());
+  }
+
+  private static ByteBuffer random(long seed) {
+    byte[] data = new byte[256 << 10];
+    new SplittableRandom(seed).nextBytes(data);
+    return ByteBuffer.wrap(data);
+  }
+
+  private static ByteBuffer read(CommandRig node) throws IOException {
+    try (NbdDevice client = connect(node)) {
+      ByteBuffer found = ByteBuffer.allocate(256 << 10);
+      client.read(1 << 20, found);
+      return found.flip();
+    }
+  }
+
+  private static void write(CommandRig node, long seed) throws IOException {
+    try (NbdDevice client = connect(node)) {
+      client.write(1 << 20, random(seed), WriteOption.NONE);
+    }
+  }
+
+  private static JsonNode members(CommandRig node) {
+    return node.done("nodes", "--json").json();
+  }
+
+  private static List<String> names(CommandRig node) {
+    return members(node).get("nodes").valueStream().map(n -> n.get("name").asString()).toList();
+  }
+
+  /** The nodes that have the array in use, as one of them knows it. */
+  private static List<String> slots(CommandRig node) {
+    return node.done("detail", "m", "--json")
+        .json()
+        .get("slots")
+        .valueStream()
+        .map(slot -> slot.get("node").asString())
+        .toList();
+  }
+
+  private static ConditionFactory soon() {
+    return Awaitility.await().atMost(GiveUp.AFTER);
+  }
+
+  /** What a node has asked of ZooKeeper, except to renew its lease. */
+  private static List<Long> asked(CommandRig node) throws IOException, InterruptedException {
+    // the command would read there who is away
+    ClusterMembers.ZooKeeperUse use =
+        new NodeClient(node.node().socket().orElseThrow())
+            .ask(new NodeRequest.Members())
+            .zookeeper();
+    return List.of(use.commits() - use.renewals(), use.reads());
+  }
+
+  private static void writeAndReadOften(CommandRig node, int first, int count) throws IOException {
+    try (NbdDevice client = connect(node)) {
+      ByteBuffer block = ByteBuffer.allocate(4096);
+      for (int i = 0; i < count; i++) {
+        long offset = (long) (first + i * 7 % 512) * 4096;
+        client.write(offset, block.clear(), WriteOption.NONE);
+        client.read(offset, block.clear());
+      }
+      client.flush();
+    }
+  }
+
+  @Test
+  void readingAndWritingAsksNothingOfZooKeeper() throws IOException, InterruptedException {
+    assembleOnBoth();
+    write(one, 1);
+    write(two, 2);
+    names(one);
+
+    // not at once after the start, or after a connection that a busy machine has lost
+    soon()
+        .untilAsserted(() -> {
+          List<List<Long>> before = List.of(asked(one), asked(two));
+          writeAndReadOften(one, 0, 2500);
+          writeAndReadOften(two, 256, 2500);
+          assertThat(List.of(asked(one), asked(two))).as("commits, reads").isEqualTo(before);
+        });
+    soon().until(() -> members(one).get("zookeeper").get("renewals").asLong() > 0);
+  }
+
+  @Test
+  void whatOneNodeWritesTheOtherReadsAndBothAreShown() throws IOException {
+    assertThat(one.node().readyLine()).endsWith(" zookeeper=" + zookeeper.connectString());
+    assembleOnBoth();
+
+    write(one, 1);
+    assertThat(read(two)).isEqualTo(random(1));
+    write(two, 2);
+    assertThat(read(one)).isEqualTo(random(2));
+
+    JsonNode members = members(two);
+    assertThat(members.get("self").asString()).isEqualTo("n2");
+    assertThat(members.get("epoch").asLong()).isEqualTo(2);
+    JsonNode second = members.get("nodes").get(1);
+    assertThat(second.get("name").asString()).isEqualTo("n2");
+    assertThat(second.get("number").asInt()).isEqualTo(2);
+    assertThat(second.get("state").asString()).isEqualTo("up");
+    assertThat(second.get("slot").asInt()).isEqualTo(1);
+    soon().untilAsserted(() -> assertThat(slots(one)).containsExactly("n1", "n2"));
+    assertThat(one.done("status").out()).contains("slots 0 n1, 1 n2");
+  }
+
+  /** Without what goes on meanwhile. */
+  private static String shown(Cli.Run run) {
+    return run.out().replaceAll("(?m)^ZooKeeper : .*$|\"zookeeper\"\\s*:\\s*\\{[^}]*}", "");
+  }
+
+  @Test
+  void theNodesAreShownByTheEarlierNameOfTheCommandToo() {
+    assertThat(shown(one.done("members")))
+        .isEqualTo(shown(one.done("nodes")))
+        .contains("Cluster : c", "n2");
+    assertThat(shown(one.done("members", "--json")))
+        .isEqualTo(shown(one.done("nodes", "--json")))
+        .contains("incarnation");
+    assertThat(Cli.run("help").out()).contains("nodes  ").doesNotContain("members  ");
+  }
+
+  @Test
+  void anEjectedNodeTellsItsClientsAndComesBackAsANewIncarnation() throws Exception {
+    assembleOnBoth();
+    write(two, 3);
+    long before = members(one).get("nodes").get(1).get("incarnation").asLong();
+    List<String> told = new CopyOnWriteArrayList<>();
+    CompletableFuture<Void> listening = listen(two, told);
+    try (NbdDevice client = connect(two)) {
+      assertThat(one.done("eject", "n2", "--dry-run").out())
+          .contains("n2 (number 2, incarnation ", ", up) would be ejected", "nothing was changed");
+      var reader = new FutureTask<Void>(() -> readForEver(client));
+      Thread.ofVirtual().start(reader);
+      assertThat(one.done("eject", "n2").out()).contains("is ejected");
+
+      assertThatThrownBy(reader::get).hasCauseInstanceOf(IOException.class);
+    }
+    soon()
+        .untilAsserted(
+            () -> assertThat(told).containsSubsequence("halted", "rejoined", "array-assembled"));
+    soon().until(() -> two.run("detail", "m").code() == 0);
+    assertThat(read(two)).isEqualTo(random(3));
+    assertThat(members(one).get("nodes").get(1).get("incarnation").asLong()).isGreaterThan(before);
+    assertThat(listening).isNotDone();
+  }
+
+  private static Void readForEver(NbdDevice client) throws IOException {
+    while (true) {
+      client.read(0, ByteBuffer.allocate(4096));
+    }
+  }
+
+  /** No other node has the array then, and one disk is not there. */
+  private void loseArrayAndDisk(Path away) throws IOException {
+    two.done("assemble", "m", disks.get(0), disks.get(1));
+    write(two, 9);
+    Files.move(disks.get(1), away);
+    one.done("eject", "n2");
+    soon().until(() -> two.run("status").out().contains("path-lost"));
+  }
+
+  @Test
+  void anArrayComesBackWithTheDiskThatItLostWithItsNode() throws IOException {
+    Path away = directory.resolve("away");
+    loseArrayAndDisk(away);
+    soon() // it tells of waits from a second on
+        .untilAsserted(() ->
+            assertThat(two.done("why").out())
+                .contains(disks.get(1).toString(), "assemble", "--run"));
+
+    Files.move(away, disks.get(1));
+
+    soon().until(() -> two.run("detail", "m").code() == 0);
+    assertThat(read(two)).isEqualTo(random(9));
+  }
+
+  @Test
+  void anArrayIsStartedWithoutTheDiskThatItLostWithItsNode() throws IOException {
+    loseArrayAndDisk(directory.resolve("away"));
+
+    two.done("assemble", "m", disks.get(0), "--run");
+
+    assertThat(two.done("status").out()).contains("degraded");
+    assertThat(read(two)).isEqualTo(random(9));
+  }
+
+  private static CompletableFuture<Void> listen(CommandRig node, List<String> told)
+      throws InterruptedException {
+    var begun = new CompletableFuture<Void>();
+    CompletableFuture<Void> listening =
+        CompletableFuture.runAsync(
+            () -> {
+              try {
+                new NodeClient(node.node().socket().orElseThrow())
+                    .ask(
+                        new NodeRequest.Monitor(),
+                        NodeEvent.class,
+                        event -> {
+                          told.add(event.event());
+                          begun.complete(null);
+                        });
+              } catch (IOException | InterruptedException e) {
+                throw new IllegalStateException(e);
+              }
+            },
+            Env.system().io());
+    // an event that shows that it listens
+    soon()
+        .until(() -> {
+          node.done("regroup");
+          return begun.isDone();
+        });
+    return listening;
+  }
+
+  @Test
+  void aStoppedArrayGivesItsSlotUpAndTheOtherNodeGoesOn() throws IOException {
+    assembleOnBoth();
+    write(one, 4);
+
+    one.done("stop", "m");
+
+    assertThat(one.run("detail", "m").err()).contains("no array m");
+    soon().untilAsserted(() -> assertThat(slots(two)).containsExactly("n2"));
+    assertThat(read(two)).isEqualTo(random(4));
+    one.done("assemble", "m", disks.get(0), disks.get(1));
+    assertThat(read(one)).isEqualTo(random(4));
+  }
+
+  @Test
+  void whatNeedsAnArrayAloneFollowsTheStopOnTheOtherNodeAtOnce() {
+    assembleOnBoth();
+    assertThat(one.run("grow", "m", "--logical-block-size", "4096").err())
+        .contains("no other node has it in use", "n2; stop it there first");
+    two.done("stop", "m");
+    one.done("grow", "m", "--logical-block-size", "4096");
+  }
+
+  @Test
+  void whoLeavesKeepsOnlyTheArraysThatAreItsOwn() throws IOException {
+    assembleOnBoth();
+    List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
+    two.done("assemble", "own", own.get(0), own.get(1));
+
+    assertThat(two.done("leave").out()).contains("n2 has left cluster c");
+
+    soon().until(() -> names(one).equals(List.of("n1")));
+    assertThat(two.done("status").out()).contains("own :").doesNotContain("m :");
+    assertThat(members(two).get("state").asString()).contains("left");
+    assertThat(two.run("assemble", "m", disks.get(0), disks.get(1)).err())
+        .contains("has left cluster c");
+  }
+
+  @Test
+  void whatAHostHasAttachedIsNotChangedSoThatItCannotGoOn() throws IOException {
+    List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
+    one.done("assemble", "own", own.get(0), own.get(1));
+    var host = new AttachLock.Client(new UUID(1, 1), "h1");
+    var uri = NbdUri.parse(one.uri("own"));
+    NbdDevice device = NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, false, Env.system());
+    assertThat(device.description()).as("by which the host knows it again").contains(", UUID ");
+
+    for (List<String> change :
+        List.of(List.of("--bitmap", "clustered"), List.of("--logical-block-size", "4096"))) {
+      Cli.Run refused = one.run("grow", "own", change.get(0), change.get(1));
+      assertThat(refused.code()).isEqualTo(4);
+      assertThat(refused.err())
+          .contains("h1 has it attached")
+          .contains("run mirrorctl detach own there first");
+    }
+    device.detach();
+    soon().until(() -> one.run("grow", "own", "--bitmap", "clustered").code() == 0);
+  }
+
+  @Test
+  void whoLeavesStillWaitsForTheDisksOfAnArrayThatIsItsOwn() throws IOException {
+    List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
+    two.done("assemble", "own", own.get(0), own.get(1));
+    Path away = Files.move(own.get(1), own.get(1).resolveSibling("away"));
+    assertThat(two.run("grow", "own", "--bitmap", "none").code()).isEqualTo(1);
+
+    two.done("leave");
+
+    Files.move(away, own.get(1));
+    soon().until(() -> two.done("status").out().contains("[UU]"));
+  }
+
+  @Test
+  void whoseMachineGoesDownIsListedAsStoppingUntilItsProcessEnds() throws IOException {
+    assembleOnBoth();
+    write(two, 7);
+
+    assertThat(two.done("leave", "--shutdown").out()).contains("its machine can go down");
+
+    soon().until(() -> members(one).get("nodes").get(1).get("state").asString().equals("stopping"));
+    assertThat(read(one)).isEqualTo(random(7));
+    assertThat(one.done("regroup").out()).contains("the regroup is over");
+    two.done("leave", "--shutdown");
+    assertThat(two.run("assemble", "m", disks.get(0), disks.get(1)).err()).contains("is stopping");
+    two.close();
+    soon().until(() -> names(one).equals(List.of("n1")));
+  }
+
+  @Test
+  void theQuorumHasTheOwnerThatIsChosenUntilThatOneGivesItUp() {
+    JsonNode before = members(one);
+    assertThat(before.get("stage").asString()).isEqualTo("STABLE");
+    assertThat(before.get("cause").asString()).isEqualTo("node n2 joins");
+    assertThat(before.get("quorum").get("owner").isNull()).isTrue();
+    assertThat(before.get("quorum").get("arbitrationWinner").isNull()).isTrue();
+    assertThat(before.get("clock").get("renewalMillis").asInt()).isEqualTo(1_500);
+    assertThat(before.get("clock").get("leaseMillis").asInt()).isEqualTo(6_000);
+
+    assertThat(one.done("quorum-owner", "n2").out()).contains("node n2 owns the quorum");
+
+    assertThat(members(one).get("quorum").get("owner").asString()).isEqualTo("n2");
+    assertThat(one.run("quorum-owner", "n1"))
+        .satisfies(run -> assertThat(run.code()).isEqualTo(1))
+        .satisfies(run -> assertThat(run.err()).contains("node n2 owns the quorum"));
+    two.done("quorum-owner", "--none");
+    assertThat(two.done("nodes").out()).contains("no owner");
+    assertThat(one.run("quorum-owner").code()).isEqualTo(2);
+    assertThat(one.run("regroup", "--unreachable", "n1").err()).contains("it reaches itself");
+  }
+
+  @Test
+  void aNameIsThatOfOneNodeAndHasItsNumberForEver() throws IOException, InterruptedException {
+    assertThatThrownBy(() -> CommandRig.start(zookeeper, directory, "n1", "elsewhere"))
+        .isInstanceOf(IOException.class)
+        .hasMessageContaining("n1")
+        .hasMessageContaining("is up");
+
+    one.close();
+    one = CommandRig.start(zookeeper, directory, "n1");
+
+    JsonNode first = members(two).get("nodes").get(0);
+    assertThat(first.get("name").asString()).isEqualTo("n1");
+    assertThat(first.get("number").asInt()).isEqualTo(1);
+    assertThat(first.get("incarnation").asLong()).isGreaterThan(2);
+  }
+
+  @Test
+  void aNodeThatAsksAnotherZooKeeperIsRefusedWhileTheArrayIsInUse() throws Exception {
+    one.done("assemble", "m", disks.get(0), disks.get(1));
+    assertThat(Cli.run("examine", disks.get(0)).out())
+        .contains("Claim of Slot 0 : held by node n1 of cluster c");
+    EmbeddedZooKeeper.Options options = EmbeddedZooKeeper.Options.in(directory.resolve("zk2"));
+    try (EmbeddedZooKeeper other = EmbeddedZooKeeper.start(options);
+        CommandRig stranger = CommandRig.start(other, directory, "x1")) {
+      assertThat(stranger.run("assemble", "m", disks.get(0), disks.get(1), "--force"))
+          .satisfies(run -> assertThat(run.code()).isEqualTo(4))
+          .satisfies(run -> assertThat(run.err()).contains("is in use by node n1 of cluster c"));
+      one.done("stop", "m");
+      JsonNode claims = Cli.run("examine", "--json", disks.get(1)).json().get("claims");
+      assertThat(claims.get(0).get("state").asString()).isEqualTo("released");
+      stranger.done("assemble", "m", disks.get(0), disks.get(1));
+    }
+  }
+
+  @Test
+  void whatMakesNoSenseForASharedArrayIsRefused() throws IOException {
+    assembleOnBoth();
+
+    two.done("stop", "m");
+    assertThat(two.run("assemble", "m", disks.get(0), disks.get(1), "--readonly"))
+        .satisfies(run -> assertThat(run.code()).isEqualTo(2))
+        .satisfies(run -> assertThat(run.err()).contains("cannot be assembled read-only"));
+    assertThat(one.run("eject", "n9").err()).contains("no node n9");
+    assertThat(one.run("eject", "n9", "--dry-run").err()).contains("no node n9; it has n1");
+    assertThat(one.run("eject", "n1", "--dry-run").err()).contains("cannot eject itself");
+    assertThat(one.run("eject", "n1").err()).contains("cannot eject itself");
+  }
+}

@@ -1,0 +1,43 @@
+package io.mirrorctl.cli.command.config;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.core.fuzz.FuzzTests;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.TestFactory;
+import picocli.CommandLine.Model.CommandSpec;
+
+/** Whatever somebody takes for a configuration file. */
+class NodeFileFuzzTest {
+  private static final CommandSpec NODE =
+      Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec();
+
+  @TestFactory
+  Stream<DynamicTest> anyFileIsReadOrRefused() {
+    return FuzzTests.of(NodeFileFuzzTest.class);
+  }
+
+  /** What is taken are options of the command; what is not is refused with the file's name. */
+  static void nodeFile(byte[] input) throws IOException {
+    Path file = Files.createTempFile("node", ".yaml");
+    try {
+      Files.write(file, input);
+      NodeFile read = NodeFile.read(file, NODE);
+      assertThat(read.argumentsBeside(_ -> false))
+          .allSatisfy(argument ->
+              assertThat(NODE.optionsMap()).containsKey(argument.replaceFirst("(?s)=.*", "")));
+    } catch (CommandException e) {
+      assertThat(e).hasMessageStartingWith(file.toString());
+      assertThat(e.code()).isEqualTo(ExitCode.USAGE);
+    } finally {
+      Files.delete(file);
+    }
+  }
+}

@@ -1,0 +1,34 @@
+package io.mirrorctl.cli.command.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class ServeDiskCommandTest {
+  @TempDir Path directory;
+
+  /** The kernel may give a disk another name at each boot. */
+  @Test
+  void theStateOfADeviceGoesByThePathThatWasTyped() throws IOException {
+    Path fences = Files.createDirectory(directory.resolve("fences"));
+    Path typed = Files.createSymbolicLink(directory.resolve("wwn-1"), Path.of("/dev/null"));
+    Path state = ServeDiskCommand.stateOf(typed, fences);
+    assertThat(state).isEqualTo(fences.resolve(typed.toString().substring(1).replace('/', '-')));
+    assertThat(state).doesNotExist();
+
+    Path former = Files.writeString(fences.resolve("dev-null"), "kept");
+    assertThat(ServeDiskCommand.stateOf(typed, fences)).isEqualTo(state).hasContent("kept");
+    Files.writeString(former, "of another disk, after a boot");
+    assertThat(ServeDiskCommand.stateOf(typed, fences)).hasContent("kept");
+  }
+
+  @Test
+  void theStateOfAFileLiesBesideIt() throws IOException {
+    Path disk = Files.createFile(directory.resolve("disk")).toRealPath();
+    assertThat(ServeDiskCommand.stateOf(disk)).isEqualTo(disk.resolveSibling("disk.fences"));
+  }
+}

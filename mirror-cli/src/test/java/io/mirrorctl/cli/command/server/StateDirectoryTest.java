@@ -1,0 +1,58 @@
+package io.mirrorctl.cli.command.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+class StateDirectoryTest {
+  @Test
+  void eachUserHasItsOwn() throws CommandException {
+    assertThat(StateDirectory.state(Map.of(), "root", "?")).isEqualTo(Path.of("/var/lib"));
+    assertThat(StateDirectory.state(Map.of(), "?", "/home/u"))
+        .isEqualTo(Path.of("/home/u/.local/state"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"nodes", "targets", "fences"})
+  void aContainerGoesOnWithTheStateOfAnEarlierImage(String kept, @TempDir Path volume)
+      throws IOException {
+    Files.createDirectory(volume.resolve("lost+found"));
+    assertThat(StateDirectory.inUse(volume)).isEqualTo(volume);
+    Path earlier = volume.resolve(".local/state/mirrorctl");
+    Files.createDirectories(earlier.resolve(kept));
+    assertThat(StateDirectory.inUse(volume)).isEqualTo(earlier);
+    Files.createDirectory(volume.resolve(kept));
+    assertThat(StateDirectory.inUse(volume)).isEqualTo(volume);
+  }
+
+  @Test
+  void aUserWithoutAHomeGoesOnWithWhatAnEarlierReleaseKept(@TempDir Path directory)
+      throws Exception {
+    Path home = Path.of("").toAbsolutePath().relativize(directory.resolve("?"));
+    Files.createDirectories(home.resolve(".local/state/mirrorctl/fences"));
+    assertThat(StateDirectory.state(Map.of(), "?", home.toString()))
+        .isEqualTo(home.resolve(".local/state"));
+  }
+
+  /** Else the state would be wherever the process was started. */
+  @ParameterizedTest
+  @ValueSource(strings = {"?", ""})
+  void aUserWithoutAHomeIsAskedForADirectory(String home) throws CommandException {
+    assertThatThrownBy(() -> StateDirectory.state(Map.of(), "?", home))
+        .isInstanceOfSatisfying(
+            CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.USAGE))
+        .hasMessageContaining("XDG_STATE_HOME");
+    assertThat(StateDirectory.state(Map.of("XDG_STATE_HOME", "/kept"), "?", home))
+        .isEqualTo(Path.of("/kept"));
+  }
+}

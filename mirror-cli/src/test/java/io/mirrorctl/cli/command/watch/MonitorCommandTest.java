@@ -1,0 +1,199 @@
+package io.mirrorctl.cli.command.watch;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.node.daemon.Node;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.StringWriter;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+
+/** What {@code monitor} tells of troubles that were there before it. */
+class MonitorCommandTest {
+  @TempDir Path directory;
+  private NodeRig rig;
+  private final StringWriter out = new StringWriter();
+  private final AtomicInteger code = new AtomicInteger(-1);
+  private Thread monitor;
+
+  @BeforeEach
+  void start() throws IOException, InterruptedException {
+    rig = NodeRig.start(directory);
+  }
+
+  @AfterEach
+  void stop() throws IOException, InterruptedException {
+    rig.close();
+    if (monitor != null) {
+      monitor.interrupt();
+      monitor.join();
+    }
+  }
+
+  private void monitor(String... options) {
+    var words = new ArrayList<>(List.of("monitor", "--json"));
+    words.addAll(List.of(options));
+    words.addAll(List.of("--socket", rig.socket().toString()));
+    monitor =
+        Thread.ofPlatform()
+            .start(() ->
+                code.set(
+                    Mirrorctl.commandLine()
+                        .setOut(new PrintWriter(out))
+                        .setErr(new PrintWriter(new StringWriter()))
+                        .execute(words.toArray(String[]::new))));
+  }
+
+  private void done(Object... arguments) {
+    Cli.Run run = rig.run(arguments);
+    assertThat(run.code()).as(run.err()).isZero();
+  }
+
+  private List<JsonNode> events() {
+    return out.toString().lines().map(JsonMapper.shared()::readTree).toList();
+  }
+
+  /** As in {@code m array-degraded}, with a star behind it for a state. */
+  private List<String> told() {
+    return events().stream()
+        .map(event ->
+            "%s %s%s"
+                .formatted(
+                    event.get("array").asString(),
+                    event.get("event").asString(),
+                    event.path("state").asBoolean(false) ? "*" : ""))
+        .toList();
+  }
+
+  private void await(String event) {
+    Awaitility.await().until(() -> told().contains(event));
+  }
+
+  @Test
+  void itBeginsWithWhatIsWrongAlready() throws IOException {
+    List<Path> disks = rig.mirror();
+    done("fail", "m", disks.get(1));
+    Path mail = Files.createFile(directory.resolve("mail"));
+
+    monitor(
+        "--exec", "echo $MIRRORCTL_EVENT $MIRRORCTL_STATE $MIRRORCTL_DISK >> %s;:".formatted(mail));
+
+    await("m member-failed*");
+    assertThat(told()).containsExactly("m array-degraded*", "m member-failed*");
+    assertThat(events().getFirst().get("message").asString())
+        .isEqualTo("is degraded: 1 of 2 members hold all data");
+    assertThat(events().getLast().get("disk").asString()).isEqualTo(disks.get(1).toString());
+    Awaitility.await()
+        .untilAsserted(() ->
+            assertThat(Files.readAllLines(mail))
+                .containsExactly("array-degraded true", "member-failed true " + disks.get(1)));
+  }
+
+  @Test
+  void anArrayThatIsStartedDegradedIsToldAsSuch() throws IOException {
+    List<Path> disks = rig.mirror();
+    done("stop", "m");
+    monitor();
+    Awaitility.await()
+        .until(() -> {
+          done("assemble", "m", disks.get(0), "--run");
+          done("stop", "m");
+          return told().contains("m array-assembled"); // the monitor listens by now
+        });
+
+    done("assemble", "m", disks.get(0), "--run");
+
+    await("m array-degraded*");
+  }
+
+  @Test
+  void aNodeThatIsBackDoesNotRepeatWhatWasTold() throws IOException, InterruptedException {
+    List<Path> disks = rig.mirror();
+    Path spare = rig.members(BitmapKind.INTERNAL, "x", "y").getFirst();
+    done("fail", "m", disks.get(1));
+    monitor("--reconnect");
+    await("m member-failed*");
+
+    rig.close();
+    Node again = Node.start(NodeConfig.of("n1").withSocket(rig.socket()), Env.system());
+    try {
+      done("assemble", "m", disks.get(0), "--run");
+      done("assemble", "x", spare, "--run");
+      await("x array-degraded*");
+      assertThat(told().stream().filter("m array-degraded*"::equals)).hasSize(1);
+      assertThat(code).hasValue(-1);
+    } finally {
+      again.close();
+    }
+  }
+
+  @Test
+  void onlyWhatMattersIsToldIfThatIsWanted() throws IOException {
+    List<Path> disks = rig.mirror();
+    Path mail = Files.createFile(directory.resolve("mail"));
+    monitor(
+        "--min-severity", "warning", "--exec", "echo $MIRRORCTL_SEVERITY >> %s;:".formatted(mail));
+    Awaitility.await()
+        .until(() -> {
+          rig.run("fail", "m", disks.get(1));
+          rig.run("re-add", "m", disks.get(1), "--wait");
+          return told().contains("m member-failed"); // the monitor listens by now
+        });
+
+    assertThat(events())
+        .allSatisfy(event -> assertThat(event.get("severity").asString()).isEqualTo("warning"));
+    Awaitility.await()
+        .untilAsserted(
+            () -> assertThat(Files.readAllLines(mail)).isNotEmpty().containsOnly("warning"));
+  }
+
+  @Test
+  void anEventThatDoesNotExistIsAMistake() {
+    Cli.Run run = rig.run("monitor", "--event", "member-in-sync,member-faild");
+
+    assertThat(run.code()).isEqualTo(2);
+    assertThat(run.err()).contains("no event member-faild; did you mean member-failed?");
+  }
+
+  @Test
+  void anArrayThatWasWellMeanwhileIsToldAnew() {
+    var told = new MonitorCommand.ToldTroubles();
+
+    assertThat(told.isNew(event("array-degraded", true))).isTrue();
+    assertThat(told.isNew(event("array-degraded", true))).isFalse();
+    assertThat(told.isNew(event("member-in-sync", false))).isTrue();
+    assertThat(told.isNew(event("array-degraded", true))).isTrue();
+    assertThat(told.isNew(event("member-failed", false))).isTrue();
+    assertThat(told.isNew(event("member-failed", false))).isTrue();
+    assertThat(told.isNew(event("member-failed", true))).isFalse();
+  }
+
+  private static NodeEvent event(String name, boolean state) {
+    return new NodeEvent(
+        "now", "m", name, Optional.of("/a"), Optional.empty(), Optional.empty(), "", state);
+  }
+
+  @Test
+  void aClientOfTheFirstReleaseReadsEveryEventItGets() {
+    assertThat(event("member-failed", false).toJson()).doesNotContain("state");
+  }
+}

@@ -1,0 +1,34 @@
+package io.mirrorctl.cli.simulate;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Cli;
+import org.junit.jupiter.api.Test;
+
+class SimulateCommandTest {
+  @Test
+  void itTellsWhatHasBeenSimulated() {
+    Cli.Run run = Cli.run("simulate", "--seed", 3, "--seeds", 3, "--json");
+
+    assertThat(run.code()).as(run.err()).isZero();
+    assertThat(run.json().get("seeds").asInt()).isEqualTo(3);
+    assertThat(run.json().get("faults").asInt()).isGreaterThanOrEqualTo(9);
+    assertThat(run.json().get("finding").isNull()).isTrue();
+  }
+
+  @Test
+  void aLifeCanBeFollowed() {
+    Cli.Run run = Cli.run("simulate", "--profile", "nodes", "--seed", 1, "--trace");
+
+    assertThat(run.code()).as(run.err()).isZero();
+    assertThat(run.out().lines()).last().asString().endsWith("all held");
+    assertThat(run.out()).contains("FAULT: ", " has the array in use, slot ");
+  }
+
+  @Test
+  void whatCannotBeSimulatedIsSaid() {
+    assertThat(Cli.run("simulate", "--seeds", 0).err()).contains("there has to be at least one");
+    assertThat(Cli.run("simulate", "--profile", "none").err()).contains("there are nodes, members");
+    assertThat(Cli.run("simulate", "--trace", "--seeds", 2).err()).contains("leave out --seeds");
+  }
+}
