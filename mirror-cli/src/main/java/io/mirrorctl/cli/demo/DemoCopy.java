@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.demo;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -8,7 +9,6 @@ import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
@@ -130,14 +130,7 @@ final class DemoCopy {
     for (int i = 0; i < AT_ONCE; i++) {
       writers.add(CompletableFuture.runAsync(() -> writeBlocks(mirror, afterEach), env.io()));
     }
-    try {
-      CompletableFuture.allOf(writers.toArray(CompletableFuture[]::new)).join();
-    } catch (CompletionException e) {
-      if (e.getCause() instanceof UncheckedIOException io) {
-        throw io.getCause();
-      }
-      throw e;
-    }
+    Await.joined(CompletableFuture.allOf(writers.toArray(CompletableFuture[]::new)));
   }
 
   private void writeBlocks(Sink mirror, Runnable afterEach) {

@@ -3,8 +3,12 @@ package io.mirrorctl.core.env;
 import com.google.common.util.concurrent.Uninterruptibles;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -12,8 +16,8 @@ import java.util.concurrent.TimeoutException;
 /**
  * Waits for a future. Not for the {@link Loop} that completes it.
  *
- * <p>A future that fails ends the wait with an {@link IOException} that has the failure as its
- * cause. Its message begins with {@code what}, as in "joining lockspace a".
+ * <p>Where there is a parameter {@code what}, as in "joining lockspace a", a future that fails ends
+ * the wait with an {@link IOException} whose message begins so, and whose cause is the failure.
  *
  * <p>Time limits run on the machine's own clock, so code that simulations run must not use them.
  */
@@ -23,6 +27,41 @@ public final class Await {
   public static final Duration PATIENCE = Duration.ofSeconds(60);
 
   private Await() {}
+
+  /** Work that blocks. */
+  @FunctionalInterface
+  public interface Task<T> {
+    T run() throws IOException;
+  }
+
+  /** Starts the work on another thread; what it throws fails the future. */
+  public static <T> CompletableFuture<T> start(Executor threads, Task<T> work) {
+    return CompletableFuture.supplyAsync(
+        () -> {
+          try {
+            return work.run();
+          } catch (IOException e) {
+            throw new CompletionException(e);
+          }
+        },
+        threads);
+  }
+
+  /**
+   * The result of {@linkplain #start started} work, or the very {@link IOException} that it threw.
+   * Without a time limit; an interrupt is kept for later.
+   */
+  public static <T> T joined(CompletableFuture<T> future) throws IOException {
+    try {
+      return future.join();
+    } catch (CompletionException e) {
+      switch (e.getCause()) {
+        case IOException cause -> throw cause;
+        case UncheckedIOException cause -> throw cause.getCause();
+        case null, default -> throw e;
+      }
+    }
+  }
 
   /**
    * The result, without a time limit: for futures that the end of this node's membership completes

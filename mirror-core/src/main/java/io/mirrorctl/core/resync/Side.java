@@ -1,6 +1,7 @@
 package io.mirrorctl.core.resync;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -22,16 +23,7 @@ final class Side {
       throws IOException {
     List<CompletableFuture<T>> running = new ArrayList<>();
     for (SectorRange range : ranges) {
-      running.add(
-          CompletableFuture.supplyAsync(
-              () -> {
-                try {
-                  return task.on(range);
-                } catch (IOException e) {
-                  throw new CompletionException(e);
-                }
-              },
-              env.ioOrHere()));
+      running.add(Await.start(env.ioOrHere(), () -> task.on(range)));
     }
     List<T> results = new ArrayList<>();
     CompletionException first = null;

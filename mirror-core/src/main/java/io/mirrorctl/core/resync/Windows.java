@@ -3,14 +3,13 @@ package io.mirrorctl.core.resync;
 import io.mirrorctl.core.array.ClusterPort.Permit;
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
-import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.TimeUnit;
 
 /**
@@ -177,17 +176,13 @@ sealed interface Windows {
       told = List.copyOf(windows);
       answered = List.of();
       announcing =
-          CompletableFuture.supplyAsync(
+          Await.start(
+              env.ioOrHere(),
               () -> {
                 long begun = env.ticker().read();
-                try {
-                  permit.announce(windows);
-                } catch (IOException e) {
-                  throw new UncheckedIOException(e);
-                }
+                permit.announce(windows);
                 return env.ticker().read() - begun;
-              },
-              env.ioOrHere());
+              });
     }
 
     private void awaitAnnounced() throws IOException {
@@ -196,15 +191,8 @@ sealed interface Windows {
       if (last == null) {
         return;
       }
-      try {
-        size.announced(last.join());
-        answered = told;
-      } catch (CompletionException e) {
-        if (e.getCause() instanceof UncheckedIOException cause) {
-          throw cause.getCause();
-        }
-        throw e;
-      }
+      size.announced(Await.joined(last));
+      answered = told;
     }
 
     private void endCurrent() {

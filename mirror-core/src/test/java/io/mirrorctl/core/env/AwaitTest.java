@@ -7,9 +7,11 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
 import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
@@ -74,6 +76,25 @@ class AwaitTest {
         .isInstanceOf(IOException.class)
         .hasMessage("joining: no answer within 0 s; it may come yet, see mirrorctl nodes");
     assertThat(never).isNotDone();
+  }
+
+  @Test
+  void startedWorkGivesItsResultOrItsOwnException() throws IOException {
+    var cause = new InterruptedIOException();
+
+    assertThat(Await.joined(Await.start(Runnable::run, () -> 7))).isEqualTo(7);
+    assertThatThrownBy(() ->
+            Await.joined(
+                Await.start(
+                    Runnable::run,
+                    () -> {
+                      throw cause;
+                    })))
+        .isSameAs(cause);
+    assertThatThrownBy(() -> Await.joined(failedFuture(new UncheckedIOException(cause))))
+        .isSameAs(cause);
+    assertThatThrownBy(() -> Await.joined(failedFuture(new IllegalStateException())))
+        .isInstanceOf(CompletionException.class);
   }
 
   @Test

@@ -13,7 +13,6 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
@@ -122,7 +121,8 @@ final class IncomingDisks {
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();
     CompletableFuture<DiskFinder.Result> search =
-        underWay.computeIfAbsent(device, _ -> begin(announcement));
+        underWay.computeIfAbsent(
+            device, _ -> Await.start(env.io(), () -> finder.find(announcement)));
     CompletableFuture<DiskFinder.Result> inTime = search.copy();
     Future<?> end = env.after(LIMIT, () -> inTime.complete(new DiskFinder.NotFound()));
     DiskFinder.Result found;
@@ -141,18 +141,6 @@ final class IncomingDisks {
     }
     Future<?> _ = env.after(KEPT, () -> env.ioOrHere().execute(() -> drop(device, search)));
     return found;
-  }
-
-  private CompletableFuture<DiskFinder.Result> begin(DiskFinder.Announcement announcement) {
-    return CompletableFuture.supplyAsync(
-        () -> {
-          try {
-            return finder.find(announcement);
-          } catch (IOException e) {
-            throw new CompletionException(e);
-          }
-        },
-        env.io());
   }
 
   /** The adding node has not asked again. */

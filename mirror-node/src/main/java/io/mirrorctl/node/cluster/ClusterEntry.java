@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.cluster.ClusterNode;
@@ -11,11 +12,9 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 import java.io.InterruptedIOException;
-import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
@@ -37,12 +36,6 @@ final class ClusterEntry {
     this.servers = servers;
     this.self = self;
     this.env = env;
-  }
-
-  /** What takes long, and ends by itself some time. */
-  @FunctionalInterface
-  private interface Step<T> {
-    T run() throws IOException;
   }
 
   /** What is done with a result that came too late. */
@@ -154,16 +147,16 @@ final class ClusterEntry {
     }
   }
 
-  private <T> T await(Step<T> step, BooleanSupplier unwanted, Disposal<T> disposal)
+  private <T> T await(Await.Task<T> step, BooleanSupplier unwanted, Disposal<T> disposal)
       throws IOException {
     Executor io = env.io();
-    CompletableFuture<T> result = CompletableFuture.supplyAsync(() -> unchecked(step), io);
+    CompletableFuture<T> result = Await.start(io, step);
     while (true) {
       var look =
           new CompletableFuture<Void>().completeOnTimeout(null, LOOK_MILLIS, TimeUnit.MILLISECONDS);
       CompletableFuture.anyOf(result.handle((_, _) -> null), look).join();
       if (result.isDone()) {
-        return joined(result);
+        return Await.joined(result);
       }
       if (unwanted.getAsBoolean()) {
         var _ = result.thenAcceptAsync(disposal::dispose, io);
@@ -171,25 +164,6 @@ final class ClusterEntry {
             "node %s was told to stop before it was in cluster %s"
                 .formatted(config.node(), config.cluster()));
       }
-    }
-  }
-
-  private static <T> T unchecked(Step<T> step) {
-    try {
-      return step.run();
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
-  }
-
-  private static <T> T joined(CompletableFuture<T> result) throws IOException {
-    try {
-      return result.join();
-    } catch (CompletionException e) {
-      if (e.getCause() instanceof UncheckedIOException unchecked) {
-        throw unchecked.getCause();
-      }
-      throw e;
     }
   }
 }

@@ -5,9 +5,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableList;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import java.io.IOException;
 import java.io.InterruptedIOException;
-import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -15,7 +15,6 @@ import java.util.BitSet;
 import java.util.Deque;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
 import java.util.function.LongConsumer;
 
@@ -141,17 +140,9 @@ final class Comparison {
   private Reading start(long offset, int length) {
     List<CompletableFuture<MemberData.Piece>> pieces = new ArrayList<>();
     for (MemberData member : members) {
-      pieces.add(CompletableFuture.supplyAsync(() -> read(member, offset, length), io));
+      pieces.add(Await.start(io, () -> member.read(offset, length)));
     }
     return new Reading(offset, length, pieces);
-  }
-
-  private static MemberData.Piece read(MemberData member, long offset, int length) {
-    try {
-      return member.read(offset, length);
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
   }
 
   private void compare(Reading reading) throws IOException {
@@ -160,14 +151,11 @@ final class Comparison {
       throw new InterruptedIOException("the comparison was interrupted");
     }
     try {
-      compare(
-          reading.offset() / SECTOR,
-          reading.pieces().stream().map(CompletableFuture::join).toList());
-    } catch (CompletionException e) {
-      if (e.getCause() instanceof UncheckedIOException u) {
-        throw u.getCause();
+      List<MemberData.Piece> pieces = new ArrayList<>();
+      for (CompletableFuture<MemberData.Piece> piece : reading.pieces()) {
+        pieces.add(Await.joined(piece));
       }
-      throw e;
+      compare(reading.offset() / SECTOR, pieces);
     } finally {
       discard(reading);
     }
