@@ -178,8 +178,8 @@ class PlantedHeadBugsTest {
               "answers INQUIRY, page 80 with"),
           bug(
               "a head keeps others from the record while the master carries out a command",
-              "scsi/ScsiTask",
-              "leave(); // judged again there: who changes the record must not have to wait for it here",
+              "scsi/TaskRunner",
+              "task.leave(); // judged again there: a change of the record must not wait for it here",
               "",
               HeadLife.CALM,
               "refuses without a cause"),

@@ -404,10 +404,10 @@ final class ReceivedCommands {
       ByteBuffer returned = result.data();
       int length = returned == null ? 0 : returned.remaining();
       if (length == 0) {
-        release(result);
+        result.release();
         end(new GuestResult(result.status(), result.sense(), 0, 0, null));
       } else if (sends || length > there.length()) {
-        release(result);
+        result.release();
         end(failed());
       } else {
         GuestResult said =
@@ -415,7 +415,7 @@ final class ReceivedCommands {
         Consumer<ByteBuffer> content = message -> said.write(ProxyWord.RESULT.begin(message));
         Runnable whenGone =
             () -> {
-              release(result);
+              result.release();
               free();
             };
         running.remove(id);
@@ -430,15 +430,9 @@ final class ReceivedCommands {
                     content,
                     _ -> whenGone.run());
         if (begun != LinkAnswer.WAIT && begun != LinkAnswer.SUCCESS) {
-          release(result);
+          result.release();
           end(GuestResult.of(ScsiStatus.BUSY));
         }
-      }
-    }
-
-    private static void release(ScsiResult result) {
-      if (result.pooled()) {
-        AlignedBuffers.shared().release(result.data());
       }
     }
 

@@ -288,7 +288,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   /** Ends it before it has begun. */
   void refuse(Sense sense) {
-    result = new ScsiResult(ScsiStatus.CHECK_CONDITION, sense.encode(false), null, false);
+    result = ScsiResult.of(sense, false);
   }
 
   void refuse(ScsiStatus status) {
@@ -382,19 +382,18 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   private void end(ScsiResult of) {
-    boolean unheard = aborted;
-    if (unheard && of.pooled()) {
-      AlignedBuffers.shared().release(of.data());
+    if (aborted) {
+      of.release();
+      result = ScsiResult.UNANSWERED;
+    } else {
+      result = of;
     }
-    result = unheard ? ScsiResult.UNANSWERED : of;
-    available = unheard ? 0 : available(of);
+    available = available(result);
   }
 
   /** Begins the next piece; the initiator has what the last one returned. */
   void goOn() {
-    if (part.pooled()) {
-      AlignedBuffers.shared().release(part.data());
-    }
+    part.release();
     part = null;
     long done = moved + command.piece();
     moved = done;
@@ -431,9 +430,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   /** Ends it without an answer, whatever came of it. */
   void forsake() {
-    if (result != null && result.pooled()) {
-      AlignedBuffers.shared().release(result.data());
-    }
+    result().release();
     end(ScsiResult.UNANSWERED);
   }
 
@@ -532,9 +529,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /** Gives back all that it holds. */
   void release() {
     releaseData();
-    if (result != null && result.pooled()) {
-      AlignedBuffers.shared().release(result.data());
-    }
+    result().release();
     if (budget != null) {
       budget.give(held);
       budget = null;

@@ -40,13 +40,9 @@ final class AtomicUpdates {
 
   private static long written(ScsiTask task) throws CheckCondition {
     if (task.bytes() > BlockLimits.TRANSFER_BYTES) {
-      throw wrongLength(task);
+      throw task.wrongLength();
     }
     return task.bytes();
-  }
-
-  private static CheckCondition wrongLength(ScsiTask task) {
-    return new CheckCondition(Sense.inCdb(task.opcode().span().blocksAt()));
   }
 
   private static ScsiResult compareAndWrite(ScsiTask task) throws Refusal, IOException {
@@ -98,7 +94,7 @@ final class AtomicUpdates {
 
   private static void checkLength(ScsiTask task, int length) throws CheckCondition {
     if (task.data().limit() != length) {
-      throw wrongLength(task);
+      throw task.wrongLength();
     }
   }
 

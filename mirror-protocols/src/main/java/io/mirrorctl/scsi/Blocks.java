@@ -71,7 +71,7 @@ final class Blocks {
   }
 
   private static ScsiResult write(ScsiTask task) throws Refusal, IOException {
-    task.checkWholeBlocks();
+    Medium.checkWholeBlocks(task);
     new Medium(task)
         .write(task.data(), isDurable(task) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
     return ScsiResult.GOOD;

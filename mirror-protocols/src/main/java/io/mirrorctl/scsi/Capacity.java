@@ -37,6 +37,6 @@ final class Capacity {
     data.putLong(task.unit().blocks() - 1).putInt(shape.blockSize()).put((byte) 0);
     data.put((byte) Integer.numberOfTrailingZeros(shape.physicalBlockSize() / shape.blockSize()));
     data.put((byte) (shape.thin() ? 0xc0 : 0));
-    return Replies.of(data.clear(), task.cdb().u32(10));
+    return ScsiResult.of(data.clear(), task.cdb().u32(10));
   }
 }

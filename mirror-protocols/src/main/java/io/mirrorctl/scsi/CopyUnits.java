@@ -57,8 +57,7 @@ final class CopyUnits {
     } catch (IOException e) {
       throw new CheckCondition(TARGET_FAILED);
     } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new Refusal(ScsiStatus.BUSY);
+      throw Refusal.interrupted();
     } finally {
       entered.forEach(unit -> unit.state().leave());
     }

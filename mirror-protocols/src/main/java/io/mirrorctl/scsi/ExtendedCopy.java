@@ -73,10 +73,7 @@ final class ExtendedCopy {
   }
 
   private static ScsiResult copy(ScsiTask task) throws Refusal, IOException {
-    ByteBuffer data = task.data();
-    if (data.limit() < task.cdb().u32(LENGTH_AT)) {
-      throw new CheckCondition(Sense.LENGTH_ERROR);
-    }
+    ByteBuffer data = task.parameters();
     if (data.limit() == 0) {
       return ScsiResult.GOOD;
     }
@@ -189,7 +186,7 @@ final class ExtendedCopy {
             .copies()
             .find(task.cdb().u8(LIST_ID_AT))
             .orElseThrow(() -> new CheckCondition(Sense.inCdb(LIST_ID_AT)));
-    return Replies.of(result.encode(), task.cdb().u32(LENGTH_AT));
+    return ScsiResult.of(result.encode(), task.cdb().u32(LENGTH_AT));
   }
 
   private static ScsiResult parameters(ScsiTask task) {
@@ -203,6 +200,6 @@ final class ExtendedCopy {
     data.putShort(34, (short) CopyResults.MOST).put(36, (byte) CopyResults.MOST); // at once
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
     data.put(43, (byte) types.length).put(44, types);
-    return Replies.of(data, task.cdb().u32(LENGTH_AT));
+    return ScsiResult.of(data, task.cdb().u32(LENGTH_AT));
   }
 }

@@ -81,17 +81,17 @@ class ForwardedTask implements MasterPath.Errand {
 
   @Override
   public final long countsFor() {
-    return task.countsFor();
+    return task.caller().countsFor();
   }
 
   @Override
   public final long mayWaitFor() {
-    return task.mayWaitFor();
+    return task.caller().mayWaitFor();
   }
 
   @Override
   public final boolean isAborted() {
-    return task.isAborted();
+    return task.state().isAborted();
   }
 
   @Override

@@ -31,7 +31,7 @@ final class Identity {
   /** Reports the state of the unit, as each sense goes with the command that it is about. */
   private static ScsiResult requestSense(ScsiTask task) {
     Sense sense = task.hasUnit() ? state(task) : new Sense(0x5, 0x2500);
-    return Replies.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));
+    return ScsiResult.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));
   }
 
   private static Sense state(ScsiTask task) {
@@ -48,12 +48,12 @@ final class Identity {
       if (!task.hasUnit()) {
         throw new CheckCondition(Sense.inCdb(2));
       }
-      return Replies.of(VitalPages.page(page, task), task.cdb().u16(3));
+      return ScsiResult.of(VitalPages.page(page, task), task.cdb().u16(3));
     }
     if (page != 0) {
       throw new CheckCondition(Sense.inCdb(2));
     }
-    return Replies.of(standardData(task), task.cdb().u16(3));
+    return ScsiResult.of(standardData(task), task.cdb().u16(3));
   }
 
   private static ByteBuffer standardData(ScsiTask task) {

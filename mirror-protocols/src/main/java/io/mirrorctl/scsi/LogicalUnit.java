@@ -129,7 +129,7 @@ public final class LogicalUnit {
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
-        && nexus.kind() == TargetNexus.Kind.OWN
+        && !nexus.isGuest()
         && change.by().filter(by -> by.head() != nexus.session().head()).isPresent();
   }
 

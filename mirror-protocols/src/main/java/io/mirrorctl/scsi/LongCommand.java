@@ -19,7 +19,7 @@ final class LongCommand implements ScsiCommand {
 
   private final ScsiTask whole;
   private final LongWrites.Place place;
-  private final ScsiTask piece;
+  private final TaskRunner piece;
 
   /** Blocks from the piece's first one on. */
   private final long left;
@@ -36,7 +36,8 @@ final class LongCommand implements ScsiCommand {
     this.place = place;
     this.left = left;
     long from = whole.first() + whole.blocks() - left;
-    this.piece = whole.piece(from, Math.min(left, PIECE_BYTES / blockSize()), place);
+    this.piece =
+        new TaskRunner(whole.piece(from, Math.min(left, PIECE_BYTES / blockSize()), place));
   }
 
   private int blockSize() {
@@ -65,11 +66,11 @@ final class LongCommand implements ScsiCommand {
 
   @Override
   public @Nullable ScsiCommand rest() {
-    return isLast() ? null : new LongCommand(whole, place, left - piece.blocks());
+    return isLast() ? null : new LongCommand(whole, place, left - piece.task().blocks());
   }
 
   private boolean isLast() {
-    return left == piece.blocks();
+    return left == piece.task().blocks();
   }
 
   @Override
@@ -86,13 +87,13 @@ final class LongCommand implements ScsiCommand {
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
     ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
     if (probe != null) { // else a part would be carried out, and the rest refused
-      ScsiResult range = probe.execute(null, caller);
+      ScsiResult range = new TaskRunner(probe).execute(null, caller);
       if (range == null || range.status() != ScsiStatus.GOOD) {
         return range;
       }
     }
     LongWrites others = whole.unit().longWrites();
-    if (modifies() && !others.enter(place, piece, caller)) {
+    if (modifies() && !others.enter(place, piece.task(), caller)) {
       return null;
     }
     ScsiResult result = piece.execute(data, caller);

@@ -102,7 +102,7 @@ final class LongWrites {
    */
   boolean awaitTurn(ScsiTask task, ScsiCommand.Caller by) {
     queued.add(task);
-    return await(() -> isFree(task) || task.isOver(), by);
+    return await(() -> isFree(task) || task.state().isOver(), by);
   }
 
   /** A command that has waited has ended, or given up. */
@@ -118,7 +118,7 @@ final class LongWrites {
    * @param piece the first of the write
    */
   boolean enter(Place place, ScsiTask piece, ScsiCommand.Caller by) {
-    return await(() -> piece.isOver() || (isEntered(place) && !isAwaited(place)), by);
+    return await(() -> piece.state().isOver() || (isEntered(place) && !isAwaited(place)), by);
   }
 
   /** The lock is held. */

@@ -14,6 +14,9 @@ final class Medium {
   /** What is read at once by callers that do not keep the data. */
   private static final int SCRATCH = 1 << 20;
 
+  /** Invalid field in command information unit. */
+  private static final Sense INVALID_LENGTH = new Sense(0x5, 0x0e03);
+
   private final ScsiTask task;
   private final BlockDevice device;
   private final int blockSize;
@@ -22,6 +25,40 @@ final class Medium {
     this.task = task;
     this.device = task.unit().device();
     this.blockSize = task.unit().blockSize();
+  }
+
+  /** Refuses data that ends within a block; nothing may have been done with it yet. */
+  static void checkWholeBlocks(ScsiTask task) throws CheckCondition {
+    if (task.data().limit() % task.unit().blockSize() != 0) {
+      throw new CheckCondition(INVALID_LENGTH);
+    }
+  }
+
+  /** A part of a long command. */
+  @FunctionalInterface
+  interface Piece {
+    /**
+     * Does it.
+     *
+     * @param at where it begins, in bytes from the beginning of the command's range
+     */
+    void run(long at, int length) throws Refusal, IOException;
+  }
+
+  /**
+   * Does a long command piece by piece. In between changes of the unit's record and aborts have
+   * their turn, after which the rest may be refused.
+   *
+   * @param longest piece, such that it is done in a second
+   */
+  static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
+      throws Refusal, IOException {
+    for (long at = 0; at < bytes; at += longest) {
+      if (at > 0) {
+        task.enterAgain();
+      }
+      piece.run(at, (int) Math.min(longest, bytes - at));
+    }
   }
 
   private interface Request {
@@ -40,7 +77,8 @@ final class Medium {
 
   private void all(ByteBuffer buffer, Request request) throws Refusal, IOException {
     ByteBuffer parts = buffer.duplicate();
-    task.inPieces(
+    inPieces(
+        task,
         buffer.limit(),
         device.blockSizes().maximum(),
         (at, length) -> run(task.offset() + at, parts.clear().position((int) at), length, request));
@@ -64,7 +102,8 @@ final class Medium {
     int longest = Math.min(SCRATCH, device.blockSizes().maximum());
     ByteBuffer scratch = AlignedBuffers.shared().acquire((int) Math.min(longest, bytes));
     try {
-      task.inPieces(
+      inPieces(
+          task,
           bytes,
           longest,
           (at, length) -> {

@@ -72,7 +72,7 @@ final class Modes {
       data.putShort(0, (short) (data.position() - 2)).put(3, device);
       data.put(4, (byte) (descriptor == 16 ? IS_LONG : 0)).putShort(6, (short) descriptor);
     }
-    return Replies.of(data.flip(), header == 4 ? cdb.u8(4) : cdb.u16(7));
+    return ScsiResult.of(data.flip(), header == 4 ? cdb.u8(4) : cdb.u16(7));
   }
 
   private static void putSize(ByteBuffer data, LogicalUnit unit, boolean asLong) {
@@ -87,11 +87,9 @@ final class Modes {
     if (!task.cdb().has(1, STANDARD_PAGES)) {
       throw new CheckCondition(Sense.inCdb(1, 4));
     }
-    if (task.data().limit() < task.takes()) {
-      throw new CheckCondition(Sense.LENGTH_ERROR);
-    }
+
     boolean save = task.cdb().has(1, SAVE);
-    if (task.data().hasRemaining()) {
+    if (task.parameters().hasRemaining()) {
       task.change(
           Cause.MODES,
           record -> {

@@ -16,7 +16,7 @@ final class Provisioning {
           Opcode.of("UNMAP", "42 00 00000000 1f ffff 00", WRITE, Provisioning::unmap)
               .where(UnitShape::thin)
               .listing()
-              .taking(Provisioning::listLength),
+              .taking(task -> task.cdb().u16(7)),
           Opcode.of(
                   "GET LBA STATUS",
                   "9e/12 ffffffffffffffff ffffffff 00 00",
@@ -24,7 +24,6 @@ final class Provisioning {
                   Provisioning::status)
               .at(Span.SIXTEEN_FROM));
 
-  private static final int LIST_LENGTH_AT = 7;
   private static final int ALLOCATION_AT = 10;
 
   /** Even where the device has to write the zeroes, so much takes less than a second. */
@@ -32,19 +31,14 @@ final class Provisioning {
 
   private Provisioning() {}
 
-  private static int listLength(ScsiTask task) {
-    return task.cdb().u16(LIST_LENGTH_AT);
-  }
-
   /** The blocks read as zeroes afterwards, whatever the device has a command for. */
   private static ScsiResult unmap(ScsiTask task) throws Refusal, IOException {
     LogicalUnit unit = task.unit();
-    if (task.data().limit() < listLength(task)) {
-      throw new CheckCondition(Sense.LENGTH_ERROR);
-    }
-    UnmapList list = UnmapList.read(task.data(), unit.blocks());
+
+    UnmapList list = UnmapList.read(task.parameters(), unit.blocks());
     int size = unit.blockSize();
-    task.inPieces(
+    Medium.inPieces(
+        task,
         list.blocks() * size,
         PIECE_BYTES,
         (at, length) ->
@@ -79,6 +73,6 @@ final class Provisioning {
       }
     }
     ByteBuffer data = runs.encode();
-    return Replies.of(data, allocation);
+    return ScsiResult.of(data, allocation);
   }
 }

@@ -18,6 +18,12 @@ public class Refusal extends Exception {
     this.status = status;
   }
 
+  /** For a thread that was interrupted, which only the end of a connection does; it stays so. */
+  static Refusal interrupted() {
+    Thread.currentThread().interrupt();
+    return new Refusal(ScsiStatus.BUSY);
+  }
+
   ScsiStatus status() {
     return status;
   }

@@ -27,6 +27,6 @@ final class ReportLuns {
     ByteBuffer data = ByteBuffer.allocate(8 + 8 * luns.size());
     data.putInt(8 * luns.size()).putInt(0);
     luns.forEach(lun -> data.putLong(Lun.encode(lun)));
-    return Replies.of(data.flip(), task.cdb().u32(6));
+    return ScsiResult.of(data.flip(), task.cdb().u32(6));
   }
 }

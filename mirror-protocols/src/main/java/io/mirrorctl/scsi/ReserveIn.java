@@ -35,7 +35,7 @@ final class ReserveIn {
             "5e/%02x 0000000000 ffff 00".formatted(action),
             Access.NONE,
             task ->
-                Replies.of(
+                ScsiResult.of(
                     answer.apply(task.unit().state().record().reservations()), task.cdb().u16(7)))
         .takenIn(AccessState.STANDBY);
   }

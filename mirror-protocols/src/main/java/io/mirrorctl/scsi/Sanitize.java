@@ -51,10 +51,7 @@ final class Sanitize {
   }
 
   private static ScsiResult overwrite(ScsiTask task) throws Refusal {
-    ByteBuffer list = task.data();
-    if (list.limit() < task.cdb().u16(LIST_LENGTH_AT)) {
-      throw new CheckCondition(Sense.LENGTH_ERROR);
-    }
+    ByteBuffer list = task.parameters();
     int how = list.get(0);
     if ((how & COUNT) == 0 || (how & TEST) != 0) {
       throw new CheckCondition(Sense.inParameters(0));

@@ -115,9 +115,8 @@ final class Sanitizer {
         goOn();
         env.await(lock, ended, LOOK);
       }
-    } catch (InterruptedException e) { // only the end of a connection interrupts
-      Thread.currentThread().interrupt();
-      throw new Refusal(ScsiStatus.BUSY);
+    } catch (InterruptedException e) {
+      throw Refusal.interrupted();
     } finally {
       lock.unlock();
     }

@@ -32,12 +32,12 @@ final class ScsiDiagnostics {
 
   private static ScsiResult ten(ScsiTask task) {
     ByteBuffer empty = ByteBuffer.allocate(4).put(1, (byte) task.cdb().u8(2));
-    return Replies.of(empty, task.cdb().u16(7));
+    return ScsiResult.of(empty, task.cdb().u16(7));
   }
 
   private static ScsiResult twelve(ScsiTask task) {
     ByteBuffer empty = ByteBuffer.allocate(8).put(1, (byte) task.cdb().u8(1));
-    return Replies.of(empty, task.cdb().u32(6));
+    return ScsiResult.of(empty, task.cdb().u32(6));
   }
 
   /** There is one page, which lists the pages. */
@@ -56,6 +56,6 @@ final class ScsiDiagnostics {
                   .put(7, (byte) ALL_SUBPAGES);
           default -> throw new CheckCondition(Sense.inCdb(3));
         };
-    return Replies.of(page, task.cdb().u16(7));
+    return ScsiResult.of(page, task.cdb().u16(7));
   }
 }

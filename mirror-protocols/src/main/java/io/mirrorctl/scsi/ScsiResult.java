@@ -1,5 +1,6 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.core.block.AlignedBuffers;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
@@ -9,8 +10,8 @@ import org.jspecify.annotations.Nullable;
  * @param sense why it failed, in the format that its nexus wants; null unless the status is CHECK
  *     CONDITION
  * @param data for the initiator, what remains of the buffer; null for none
- * @param pooled whether the data is in a buffer of the shared {@link
- *     io.mirrorctl.core.block.AlignedBuffers}, to be released once it has been sent
+ * @param pooled whether the data is in a buffer of the shared {@link AlignedBuffers}, to be
+ *     released once it has been sent
  */
 public record ScsiResult(
     ScsiStatus status, @Nullable ByteBuffer sense, @Nullable ByteBuffer data, boolean pooled) {
@@ -29,8 +30,30 @@ public record ScsiResult(
     return new ScsiResult(ScsiStatus.GOOD, null, data, false);
   }
 
+  /**
+   * GOOD, with as much of the data as the initiator has room for.
+   *
+   * @param data from position 0 to the limit
+   * @param allocation the CDB's allocation length, unsigned
+   */
+  static ScsiResult of(ByteBuffer data, long allocation) {
+    return of(data.limit((int) Math.min(data.limit(), allocation)));
+  }
+
+  /** CHECK CONDITION; see {@link Sense#encode}. */
+  public static ScsiResult of(Sense sense, boolean descriptors) {
+    return new ScsiResult(ScsiStatus.CHECK_CONDITION, sense.encode(descriptors), null, false);
+  }
+
   /** GOOD, with data in a buffer of the shared pool. */
   static ScsiResult ofPooled(ByteBuffer data) {
     return new ScsiResult(ScsiStatus.GOOD, null, data, true);
+  }
+
+  /** Gives the buffer of the data back, if it is pooled. To be called once. */
+  public void release() {
+    if (pooled) {
+      AlignedBuffers.shared().release(data);
+    }
   }
 }

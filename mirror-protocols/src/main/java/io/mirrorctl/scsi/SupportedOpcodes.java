@@ -42,7 +42,7 @@ final class SupportedOpcodes {
           case 3 -> one(Opcodes.find(opcode, action, unit), timeouts);
           default -> throw new CheckCondition(Sense.inCdb(2, 2));
         };
-    return Replies.of(data.flip(), cdb.u32(6));
+    return ScsiResult.of(data.flip(), cdb.u32(6));
   }
 
   private static void check(boolean right, int field) throws CheckCondition {

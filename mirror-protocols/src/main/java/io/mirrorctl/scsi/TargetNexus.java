@@ -43,6 +43,11 @@ final class TargetNexus implements Nexus {
     return kind;
   }
 
+  /** Whether the session is another head's. */
+  boolean isGuest() {
+    return kind != Kind.OWN;
+  }
+
   @Override
   public InitiatorPort initiator() {
     return session.registrant().initiator();
@@ -63,7 +68,7 @@ final class TargetNexus implements Nexus {
   @Override
   public ScsiCommand take(long lun, byte[] cdb) {
     var task = new ScsiTask(this, unit(lun), new Cdb(cdb));
-    return task.isLong() ? new LongCommand(task) : task;
+    return task.isLong() ? new LongCommand(task) : new TaskRunner(task);
   }
 
   private @Nullable UnitNexus unit(long lun) {
@@ -75,7 +80,7 @@ final class TargetNexus implements Nexus {
   ScsiCommand take(UUID identity, byte[] cdb, long version) {
     var task = new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
     task.sentAt(version);
-    return task;
+    return new TaskRunner(task);
   }
 
   Optional<LogicalUnit> unit(UUID identity) {

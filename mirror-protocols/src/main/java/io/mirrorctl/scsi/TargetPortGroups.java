@@ -66,7 +66,7 @@ final class TargetPortGroups {
       data.putShort((short) 0).put((byte) 0).put((byte) group.ports().size());
       group.ports().forEach(data::putInt);
     }
-    return Replies.of(data.flip(), task.cdb().u32(6));
+    return ScsiResult.of(data.flip(), task.cdb().u32(6));
   }
 
   private static long listLength(ScsiTask task) throws CheckCondition {
@@ -93,10 +93,7 @@ final class TargetPortGroups {
   }
 
   private static List<Wanted> read(ScsiTask task) throws CheckCondition {
-    ByteBuffer list = task.data();
-    if (list.limit() != task.cdb().u32(LENGTH_AT)) {
-      throw new CheckCondition(Sense.LENGTH_ERROR);
-    }
+    ByteBuffer list = task.parameters();
     List<PortGroup> groups = task.unit().groups().by(task.unit().state().record());
     List<Wanted> wanted = new ArrayList<>();
     for (int at = DESCRIPTOR; at < list.limit(); at += DESCRIPTOR) {

@@ -81,7 +81,7 @@ final class UnitNexus {
     LunState state = unit.state();
     NexusSession session = nexus.session();
     LunRecord now = state.record();
-    if (nexus.kind() != TargetNexus.Kind.OWN || now.without(session).equals(now)) {
+    if (nexus.isGuest() || now.without(session).equals(now)) {
       return;
     }
     try {
@@ -96,7 +96,7 @@ final class UnitNexus {
   CompletableFuture<Void> leave() {
     unit.left(this);
     unit.losses().left(nexus.session().registrant(), known);
-    if (nexus.kind() != TargetNexus.Kind.OWN) {
+    if (nexus.isGuest()) {
       return CompletableFuture.completedFuture(null);
     }
     CompletableFuture<Void> free = unit.state().ended(nexus.session());

@@ -44,13 +44,13 @@ final class Verification {
   }
 
   private static ScsiResult verify(ScsiTask task) throws Refusal, IOException {
-    task.checkWholeBlocks();
+    Medium.checkWholeBlocks(task);
     look(task, compares(task) ? task.data().limit() : task.bytes());
     return ScsiResult.GOOD;
   }
 
   private static ScsiResult writeAndVerify(ScsiTask task) throws Refusal, IOException {
-    task.checkWholeBlocks();
+    Medium.checkWholeBlocks(task);
     new Medium(task).write(task.data(), WriteOption.ONLY_DURABLE);
     look(task, task.data().limit());
     return ScsiResult.GOOD;

@@ -24,18 +24,14 @@ final class WriteAtomic {
 
   private static long written(ScsiTask task) throws CheckCondition {
     if (task.blocks() > BlockLimits.ATOMIC) {
-      throw wrongLength(task);
+      throw task.wrongLength();
     }
     return task.bytes();
   }
 
-  private static CheckCondition wrongLength(ScsiTask task) {
-    return new CheckCondition(Sense.inCdb(task.opcode().span().blocksAt()));
-  }
-
   private static ScsiResult write(ScsiTask task) throws Refusal, IOException {
     if (task.data().limit() != task.bytes()) {
-      throw wrongLength(task);
+      throw task.wrongLength();
     }
     if (task.blocks() > 0) {
       try {

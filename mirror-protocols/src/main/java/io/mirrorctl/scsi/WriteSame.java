@@ -39,7 +39,7 @@ final class WriteSame {
   private static long bytes(ScsiTask task) throws CheckCondition {
     long blocks = task.blocks() > 0 ? task.blocks() : task.blocksToEnd();
     if (blocks > BlockLimits.WRITTEN_SAME) {
-      throw new CheckCondition(Sense.inCdb(task.opcode().span().blocksAt()));
+      throw task.wrongLength();
     }
     return blocks * task.unit().blockSize();
   }
@@ -61,7 +61,8 @@ final class WriteSame {
     if (!given || isZeroes(block)) {
       Set<WriteOption> options =
           task.cdb().has(1, UNMAP) ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED);
-      task.inPieces(
+      Medium.inPieces(
+          task,
           bytes(task),
           ZEROED_PIECE_BYTES,
           (at, length) -> task.unit().device().writeZeroes(task.offset() + at, length, options));
@@ -83,7 +84,8 @@ final class WriteSame {
       while (filled.hasRemaining()) {
         filled.put(block.rewind());
       }
-      task.inPieces(
+      Medium.inPieces(
+          task,
           all,
           piece,
           (at, length) ->

@@ -22,7 +22,7 @@ class PlantedForwardingBugsTest {
       SCHEDULES + "whereAThirdNodeHasTheRangeAHeadTakesItItself";
   private static final String RESERVATION =
       SCHEDULES + "aReservationDoesNotWaitForAVisitAndStopsIt";
-  private static final String TASK = "scsi/ScsiTask";
+  private static final String RUNNER = "scsi/TaskRunner";
 
   /**
    * A bug, and where it is found.
@@ -60,22 +60,22 @@ class PlantedForwardingBugsTest {
             "[writers]"),
         bug(
             "a head keeps the gate during a visit",
-            TASK,
-            "leave(); // as in enterAndHandle return new VisitingTask",
+            RUNNER,
+            "task.leave(); // as in enterAndHandle return new VisitingTask",
             "return new VisitingTask",
             RESERVATION,
             "[the reservation]"),
         bug(
             "a refused visit is sent again",
-            TASK,
-            "return opcode.handler().run(this);",
+            RUNNER,
+            "return opcode.handler().run(task);",
             """
-            SharedRanges ranges = unit().device().ranges();
-            if (modifies() && nexus.kind() == TargetNexus.Kind.OWN && ranges.areElsewhere(offset(), bytes())) {
-              leave();
-              return new VisitingTask(this, ranges).execute(unit().groups().neighbour());
+            SharedRanges ranges = task.unit().device().ranges();
+            if (modifies() && !task.nexus().isGuest() && ranges.areElsewhere(task.offset(), task.bytes())) {
+              task.leave();
+              return new VisitingTask(task, ranges).execute(task.unit().groups().neighbour());
             }
-            return opcode.handler().run(this);
+            return opcode.handler().run(task);
             """,
             THIRD_NODE,
             "never ends"),
@@ -95,9 +95,9 @@ class PlantedForwardingBugsTest {
             "[writers]"),
         bug(
             "a head trusts the other one's judgement",
-            TASK,
+            "scsi/ScsiTask",
             "Admission.check(",
-            "if (nexus.kind() == TargetNexus.Kind.OWN) Admission.check(",
+            "if (!nexus.isGuest()) Admission.check(",
             RESERVATION,
             "[the write]"),
         bug(
@@ -116,9 +116,9 @@ class PlantedForwardingBugsTest {
             "[writers]"),
         bug(
             "a visit waits for a long write",
-            TASK,
-            "isVisit = true; return unit == null || opcode.starter() == null || refusal != null || blocks == 0 || !hasTurn()",
-            "return unit == null || opcode.starter() == null || refusal != null || blocks == 0",
+            RUNNER,
+            "isVisit = true; return canStart()",
+            "return !task.isRefused() && opcode.starter() != null && task.blocks() > 0",
             SCHEDULES + "visitsThatCrossWaitForNoLongWrite",
             "[it ends]"));
   }

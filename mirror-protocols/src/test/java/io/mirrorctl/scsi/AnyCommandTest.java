@@ -68,7 +68,7 @@ class AnyCommandTest {
     var disk = new MemoryDisk(BLOCKS * BLOCK);
     disk.starts = starts;
     var initiator = new Initiator(Initiator.targetOf(disk, HEADS, Env.system()), 1);
-    var task = (ScsiTask) initiator.nexus().take(0, cdb);
+    var task = (TaskRunner) initiator.nexus().take(0, cdb);
     ByteBuffer data = null;
     if (task.takes() > 0) {
       data = AlignedBuffers.shared().acquire((int) Math.clamp(dataBytes, 1, task.takes()));
@@ -82,13 +82,13 @@ class AnyCommandTest {
     assertThat(Initiator.outcome(result)).isNotEqualTo("4/4400").isNotEqualTo("UNANSWERED");
     byte[] returned = Initiator.bytes(result);
     assertThat((long) returned.length).isLessThanOrEqualTo(Math.max(task.gives(), 4096));
-    checkChanges(task, disk.content(), data, result);
+    checkChanges(task.task(), disk.content(), data, result);
     if (data != null) {
       AlignedBuffers.shared().release(data);
     }
   }
 
-  private static ScsiResult run(ScsiTask task, @Nullable ByteBuffer data, MemoryDisk disk) {
+  private static ScsiResult run(ScsiCommand task, @Nullable ByteBuffer data, MemoryDisk disk) {
     var told = new ArrayList<ScsiResult>();
     var caller =
         new ScsiCommand.Caller() {

@@ -315,7 +315,7 @@ class ScsiTaskTest {
 
   @Test
   void anAttentionThatNobodyHearsIsForTheNextCommand() throws Exception {
-    ((ScsiTask) initiator.take(READ)).unitNexus().attentions().add(UnitAttentions.RESET);
+    ((TaskRunner) initiator.take(READ)).task().unitNexus().attentions().add(UnitAttentions.RESET);
 
     ScsiCommand write = initiator.take(WRITE);
     assertThat(write.takes()).isZero();

@@ -1,6 +1,5 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiResult;
@@ -20,9 +19,7 @@ record HeadCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
     if (result == null || isHead.getAsBoolean()) {
       return result;
     }
-    if (result.pooled()) {
-      AlignedBuffers.shared().release(result.data());
-    }
+    result.release();
     end.run();
     return ScsiResult.UNANSWERED;
   }

@@ -1,0 +1,217 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.SharedRanges;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.concurrent.TimeoutException;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Decides where a {@link ScsiTask} is carried out, and has that done: in a batch by its starter, on
+ * a thread by its handler, at the master ({@link ForwardedTask}), or at the head that has its
+ * ranges ({@link VisitingTask}).
+ */
+final class TaskRunner implements ScsiCommand {
+  private static final System.Logger LOG = System.getLogger(TaskRunner.class.getName());
+
+  /** Longer ones are few, and a thread for each costs little beside them. */
+  private static final long LONGEST_STARTED = 128 << 10;
+
+  private final ScsiTask task;
+  private final Opcode opcode;
+
+  /** Whether the other head does it itself unless this one can at once. */
+  private boolean isVisit;
+
+  TaskRunner(ScsiTask task) {
+    this.task = task;
+    this.opcode = task.opcode();
+  }
+
+  ScsiTask task() {
+    return task;
+  }
+
+  @Override
+  public long takes() {
+    return task.takes();
+  }
+
+  @Override
+  public boolean takesExactly() {
+    return !task.isRefused() && opcode.takes().isExact();
+  }
+
+  @Override
+  public long gives() {
+    return task.gives();
+  }
+
+  @Override
+  public long piece() {
+    return Math.max(takes(), gives());
+  }
+
+  @Override
+  public @Nullable ScsiCommand rest() {
+    return null;
+  }
+
+  @Override
+  public boolean modifies() {
+    return task.modifies();
+  }
+
+  @Override
+  public boolean abort() throws InterruptedException, TimeoutException {
+    return task.state().abort();
+  }
+
+  @Override
+  public String toString() {
+    return task.toString();
+  }
+
+  // ---- without a thread
+
+  private boolean canStart() {
+    return !task.isRefused() && opcode.starter() != null && task.blocks() > 0 && task.hasTurn();
+  }
+
+  @Override
+  public SharedRanges.Visit visit() {
+    isVisit = true;
+    return canStart()
+        ? task.unit().device().ranges().visit(task.offset(), task.bytes(), task.modifies())
+        : SharedRanges.Visit.REFUSED;
+  }
+
+  @Override
+  public boolean start(Batch batch, @Nullable ByteBuffer given, Caller by) {
+    if (!canStart()
+        || task.bytes() > LONGEST_STARTED
+        || takes() != (given == null ? 0 : given.remaining())
+        || !task.begin(given, by)) {
+      return false;
+    }
+    boolean started = false;
+    try {
+      started = enterAndStart(batch);
+    } finally {
+      if (!started) {
+        boolean _ = task.pause();
+      }
+    }
+    return started;
+  }
+
+  private boolean enterAndStart(Batch batch) {
+    try {
+      LunRecord record = task.tryEnter();
+      if (record == null) {
+        return false;
+      }
+      boolean started =
+          task.goesToMaster(record) ? startAtMaster(batch) : opcode.starter().start(task, batch);
+      return started || startAtNeighbour(batch);
+    } catch (Refusal e) {
+      task.refuse(e); // reported by execute
+      return false;
+    }
+  }
+
+  private boolean startAtMaster(Batch batch) {
+    task.leave(); // as in enterAndHandle
+    return new ForwardedTask(task).start(task.unit().groups().proxy(), batch);
+  }
+
+  /** Another head does it if this one would have to wait until it gets the ranges. */
+  private boolean startAtNeighbour(Batch batch) {
+    MasterPath neighbour = task.unit().groups().neighbour();
+    if (neighbour == null || task.nexus().isGuest()) {
+      return false;
+    }
+    SharedRanges ranges = task.unit().device().ranges();
+    if (!ranges.areElsewhere(task.offset(), task.bytes())) {
+      return false;
+    }
+    task.leave(); // as in enterAndHandle
+    return new VisitingTask(task, ranges).start(neighbour, batch);
+  }
+
+  // ---- on a thread
+
+  @Override
+  public @Nullable ScsiResult execute(@Nullable ByteBuffer given, Caller by) {
+    task.readList(given);
+    if (task.hasTurn()) {
+      return executeInTurn(given, by);
+    }
+    if (isAwaitedElsewhere()) {
+      return null;
+    }
+    LongWrites others = task.unit().longWrites();
+    try {
+      return others.awaitTurn(task, by) ? executeInTurn(given, by) : null;
+    } finally {
+      others.hadTurn(task);
+    }
+  }
+
+  /**
+   * Whether it comes from a head that may have writes of this one. It must not wait for a long
+   * write then: that may wait for a write at the other head, which waits for a long write there,
+   * which waits for this command.
+   */
+  private boolean isAwaitedElsewhere() {
+    LogicalUnit unit = task.unit();
+    return isVisit || (task.nexus().isGuest() && unit.isElsewhere(unit.state().record()));
+  }
+
+  private @Nullable ScsiResult executeInTurn(@Nullable ByteBuffer given, Caller by) {
+    if (!task.begin(given, by)) {
+      return task.aborted();
+    }
+    ScsiResult result = task.isRefused() ? task.refused() : run();
+    return result == null ? task.pausedOrAborted() : task.end(result);
+  }
+
+  /** Null if the caller has to be asked again before it goes on. */
+  private @Nullable ScsiResult run() {
+    try {
+      return opcode.access().changes()
+          ? new ClientLease(task::mayChange).run(this::enterAndHandle)
+          : enterAndHandle();
+    } catch (ClientLease.OverException e) {
+      return null;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));
+      return task.refused(DeviceErrors.refusal(e, task));
+    } catch (OutOfMemoryError e) { // of buffers: others give theirs back soon
+      LOG.log(Level.WARNING, () -> "%s: %s".formatted(task.describe(), e));
+      return ScsiResult.of(ScsiStatus.BUSY);
+    } catch (RuntimeException | Error e) {
+      LOG.log(Level.ERROR, task::describe, e);
+      return task.refused(new CheckCondition(Sense.INTERNAL_FAILURE));
+    }
+  }
+
+  private @Nullable ScsiResult enterAndHandle() throws IOException {
+    try {
+      task.enter();
+      if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
+        task.leave(); // judged again there: a change of the record must not wait for it here
+        return new ForwardedTask(task).execute(task.unit().groups().proxy());
+      }
+      return opcode.handler().run(task);
+    } catch (ScsiTask.TooLate e) {
+      return null;
+    } catch (Refusal e) {
+      task.refuse(e);
+      return task.refused();
+    }
+  }
+}
