@@ -1,11 +1,16 @@
 package io.mirrorctl.iscsi;
 
-import static io.mirrorctl.iscsi.LoginStatus.AUTHENTICATION_FAILED;
+import static io.mirrorctl.iscsi.Login.LoginStatus.AUTHENTICATION_FAILED;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.mirrorctl.iscsi.Login.LoginRefusal;
 import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Credentials;
+import io.mirrorctl.iscsi.TextValues.TextOutput;
 import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.util.Arrays;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -177,5 +182,45 @@ final class Authentication {
 
   private static LoginRefusal failed(String reason) {
     return new LoginRefusal(AUTHENTICATION_FAILED, reason);
+  }
+
+  /** Hash functions of CHAP, weakest first. */
+  enum ChapAlgorithm {
+    MD5(5, "MD5"),
+    SHA_1(6, "SHA-1"),
+    SHA_256(7, "SHA-256"),
+    SHA3_256(8, "SHA3-256");
+
+    private final int number;
+    private final String name;
+
+    ChapAlgorithm(int number, String name) {
+      this.number = number;
+      this.name = name;
+    }
+
+    /** As in CHAP_A. */
+    String number() {
+      return Integer.toString(number);
+    }
+
+    /** The strongest of those that an initiator knows. */
+    static Optional<ChapAlgorithm> strongest(Collection<String> numbers) {
+      return Arrays.stream(values())
+          .filter(one -> numbers.contains(one.number()))
+          .reduce((_, stronger) -> stronger);
+    }
+
+    /** What proves that somebody knows the secret. */
+    byte[] response(int identifier, String secret, byte[] challenge) {
+      try {
+        MessageDigest digest = MessageDigest.getInstance(name);
+        digest.update((byte) identifier);
+        digest.update(secret.getBytes(UTF_8));
+        return digest.digest(challenge);
+      } catch (NoSuchAlgorithmException e) {
+        throw new IllegalStateException("this JVM has no " + name, e);
+      }
+    }
   }
 }

@@ -2,7 +2,10 @@ package io.mirrorctl.iscsi;
 
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
 import io.mirrorctl.iscsi.IscsiSessions.Ends;
+import io.mirrorctl.iscsi.Login.LoginAnswer;
+import io.mirrorctl.iscsi.Login.LoginStatus;
 import io.mirrorctl.net.ConnectionWatch;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.Line;

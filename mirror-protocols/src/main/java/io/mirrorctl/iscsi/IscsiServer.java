@@ -6,6 +6,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
+import io.mirrorctl.scsi.InitiatorPort;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -13,6 +14,7 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
@@ -207,4 +209,45 @@ public final class IscsiServer implements Closeable {
       server.watch().stop();
     }
   }
+
+  /**
+   * What initiators have done at a target.
+   *
+   * @param commands that were taken
+   * @param readBytes data sent to them
+   * @param writtenBytes data taken from them
+   */
+  public record TargetTraffic(long commands, long readBytes, long writtenBytes) {
+    public static final TargetTraffic NONE = new TargetTraffic(0, 0, 0);
+
+    static TargetTraffic of(SessionStatus session) {
+      return new TargetTraffic(session.commands(), session.readBytes(), session.writtenBytes());
+    }
+
+    TargetTraffic plus(TargetTraffic more) {
+      return new TargetTraffic(
+          commands + more.commands, readBytes + more.readBytes, writtenBytes + more.writtenBytes);
+    }
+  }
+
+  /**
+   * A session, as operators see it.
+   *
+   * @param initiator the port that has logged in
+   * @param peer the address that it came from
+   * @param since when the login ended
+   * @param commands that were taken
+   * @param underWay those of them that are not answered yet
+   * @param readBytes data sent to the initiator
+   * @param writtenBytes data taken from it
+   */
+  public record SessionStatus(
+      InitiatorPort initiator,
+      String target,
+      String peer,
+      Instant since,
+      long commands,
+      int underWay,
+      long readBytes,
+      long writtenBytes) {}
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.iscsi;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
 import io.mirrorctl.net.ConnectionWatch;
 import io.mirrorctl.net.Exchange;
 import io.mirrorctl.net.Patience;

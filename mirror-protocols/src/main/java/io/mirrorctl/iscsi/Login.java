@@ -1,23 +1,25 @@
 package io.mirrorctl.iscsi;
 
-import static io.mirrorctl.iscsi.LoginRequest.CONTINUE;
-import static io.mirrorctl.iscsi.LoginRequest.TRANSIT;
-import static io.mirrorctl.iscsi.LoginStatus.FORBIDDEN;
-import static io.mirrorctl.iscsi.LoginStatus.INITIATOR_ERROR;
-import static io.mirrorctl.iscsi.LoginStatus.INVALID_DURING_LOGIN;
-import static io.mirrorctl.iscsi.LoginStatus.MISSING_PARAMETER;
-import static io.mirrorctl.iscsi.LoginStatus.NOT_FOUND;
-import static io.mirrorctl.iscsi.LoginStatus.NO_SUCH_SESSION;
-import static io.mirrorctl.iscsi.LoginStatus.SERVICE_UNAVAILABLE;
-import static io.mirrorctl.iscsi.LoginStatus.SESSION_TYPE_NOT_SUPPORTED;
-import static io.mirrorctl.iscsi.LoginStatus.SUCCESS;
-import static io.mirrorctl.iscsi.LoginStatus.UNSUPPORTED_VERSION;
+import static io.mirrorctl.iscsi.Login.LoginRequest.CONTINUE;
+import static io.mirrorctl.iscsi.Login.LoginRequest.TRANSIT;
+import static io.mirrorctl.iscsi.Login.LoginStatus.FORBIDDEN;
+import static io.mirrorctl.iscsi.Login.LoginStatus.INITIATOR_ERROR;
+import static io.mirrorctl.iscsi.Login.LoginStatus.INVALID_DURING_LOGIN;
+import static io.mirrorctl.iscsi.Login.LoginStatus.MISSING_PARAMETER;
+import static io.mirrorctl.iscsi.Login.LoginStatus.NOT_FOUND;
+import static io.mirrorctl.iscsi.Login.LoginStatus.NO_SUCH_SESSION;
+import static io.mirrorctl.iscsi.Login.LoginStatus.SERVICE_UNAVAILABLE;
+import static io.mirrorctl.iscsi.Login.LoginStatus.SESSION_TYPE_NOT_SUPPORTED;
+import static io.mirrorctl.iscsi.Login.LoginStatus.SUCCESS;
+import static io.mirrorctl.iscsi.Login.LoginStatus.UNSUPPORTED_VERSION;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Offer;
+import io.mirrorctl.iscsi.TextValues.TextInput;
+import io.mirrorctl.iscsi.TextValues.TextOutput;
 import io.mirrorctl.scsi.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
@@ -248,5 +250,100 @@ final class Login {
 
   private static LoginAnswer accepted(int flags, ByteBuffer text, Optional<Agreed> agreed) {
     return new LoginAnswer(flags, SUCCESS, text, agreed, "");
+  }
+
+  /**
+   * What a login request says.
+   *
+   * @param flags byte 1 of its header
+   * @param versionMin the lowest version that the initiator speaks
+   * @param isid 48 bits
+   * @param tsih 0 for a new session
+   * @param text its data without padding
+   */
+  record LoginRequest(int flags, int versionMin, long isid, int tsih, int cid, ByteBuffer text) {
+    static final int TRANSIT = 0x80;
+    static final int CONTINUE = 0x40;
+
+    boolean transit() {
+      return (flags & TRANSIT) != 0;
+    }
+
+    boolean continues() {
+      return (flags & CONTINUE) != 0;
+    }
+
+    int stage() {
+      return flags >> 2 & 3;
+    }
+
+    int nextStage() {
+      return flags & 3;
+    }
+  }
+
+  /**
+   * What a login response is to say; versions are 0.
+   *
+   * @param flags byte 1 of its header
+   * @param text its data without padding
+   * @param agreed what holds from the next request on, if this response ends the login
+   * @param reason why the login is refused, for people at the node; empty if it is not
+   */
+  record LoginAnswer(
+      int flags, LoginStatus status, ByteBuffer text, Optional<Agreed> agreed, String reason) {
+
+    /** Ends the login; the connection closes after this answer. */
+    static LoginAnswer refused(LoginStatus status, String reason) {
+      return new LoginAnswer(0, status, ByteBuffer.allocate(0), Optional.empty(), reason);
+    }
+
+    boolean isRefused() {
+      return status != LoginStatus.SUCCESS;
+    }
+  }
+
+  /** What a login response says of the login. */
+  enum LoginStatus {
+    SUCCESS(0x0000),
+    INITIATOR_ERROR(0x0200),
+    /** Wrong user, wrong secret, or no proof at all: never told apart. */
+    AUTHENTICATION_FAILED(0x0201),
+    FORBIDDEN(0x0202),
+    NOT_FOUND(0x0203),
+    UNSUPPORTED_VERSION(0x0205),
+    MISSING_PARAMETER(0x0207),
+    SESSION_TYPE_NOT_SUPPORTED(0x0209),
+    NO_SUCH_SESSION(0x020a),
+    INVALID_DURING_LOGIN(0x020b),
+    SERVICE_UNAVAILABLE(0x0301),
+    OUT_OF_RESOURCES(0x0302);
+
+    private final int code;
+
+    LoginStatus(int code) {
+      this.code = code;
+    }
+
+    /** Class and detail, as 0xCCDD. */
+    int code() {
+      return code;
+    }
+  }
+
+  /** Ends a login; the reason is for the log of the node. */
+  static final class LoginRefusal extends Exception {
+    private static final long serialVersionUID = 1L;
+
+    private final LoginStatus status;
+
+    LoginRefusal(LoginStatus status, String reason) {
+      super(reason, null, false, false);
+      this.status = status;
+    }
+
+    LoginStatus status() {
+      return status;
+    }
   }
 }

@@ -1,5 +1,7 @@
 package io.mirrorctl.iscsi;
 
+import io.mirrorctl.iscsi.Login.LoginAnswer;
+import io.mirrorctl.iscsi.Login.LoginRequest;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;

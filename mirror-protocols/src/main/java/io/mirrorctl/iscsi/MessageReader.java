@@ -5,6 +5,7 @@ import io.mirrorctl.iscsi.Message.Echo;
 import io.mirrorctl.iscsi.Message.Logout;
 import io.mirrorctl.iscsi.Message.Rejection;
 import io.mirrorctl.iscsi.Message.Text;
+import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.ScsiStatus;
 import io.mirrorctl.scsi.Sense;

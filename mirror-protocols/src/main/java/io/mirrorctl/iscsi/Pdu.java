@@ -1,5 +1,8 @@
 package io.mirrorctl.iscsi;
 
+import java.nio.ByteBuffer;
+import java.util.zip.CRC32C;
+
 /** Numbers of the protocol: places in headers, which are offsets, and what stands there. */
 final class Pdu {
   static final int HEADER_BYTES = 48;
@@ -79,5 +82,32 @@ final class Pdu {
   /** What follows so many bytes up to the next multiple of four. */
   static int padding(int bytes) {
     return -bytes & 3;
+  }
+
+  /**
+   * The checksum after a header, which covers its additional segments, and after data, which covers
+   * the padding.
+   *
+   * <p>Threading: one thread.
+   */
+  static final class Digest {
+    static final int BYTES = 4;
+
+    private final CRC32C crc = new CRC32C();
+
+    /** Takes what remains in a buffer, which stays as it is. */
+    Digest add(ByteBuffer bytes) {
+      crc.update(bytes.duplicate());
+      return this;
+    }
+
+    /**
+     * The digest of all that was added, as a big-endian buffer puts it and gets it; begins anew.
+     */
+    int end() {
+      int digest = Integer.reverseBytes((int) crc.getValue());
+      crc.reset();
+      return digest;
+    }
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.iscsi.Pdu.Digest;
 import io.mirrorctl.net.Gathered;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.Transport;

@@ -1,5 +1,6 @@
 package io.mirrorctl.iscsi;
 
+import io.mirrorctl.iscsi.Pdu.Digest;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.Patience;
 import io.mirrorctl.net.ProtocolViolation;

@@ -4,6 +4,8 @@ import com.google.common.base.Ascii;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.iscsi.Targets.Offer;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TextValues.TextInput;
+import io.mirrorctl.iscsi.TextValues.TextOutput;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.util.Map;

@@ -5,6 +5,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.net.InetSocketAddress;
 import java.net.SocketAddress;
+import java.net.StandardSocketOptions;
 import java.nio.ByteBuffer;
 import java.nio.channels.AsynchronousCloseException;
 import java.nio.channels.ByteChannel;
@@ -15,6 +16,7 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.util.concurrent.TimeUnit;
+import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -344,6 +346,64 @@ public final class Line implements ByteChannel, GatheringByteChannel {
       SharedReader.Seat other = seat;
       if (other != null) {
         other.ask(); // the kernel's socket closes only when every selector has looked
+      }
+    }
+  }
+
+  /**
+   * Decides whether a reader asks its socket again and again for a moment before it sleeps: a
+   * client on this host that waits for each answer often sends its next request sooner than a
+   * thread wakes up. Where that fails it is left out, ever longer, as it costs processor time.
+   *
+   * <p>Threading: used by the reading thread.
+   */
+  static final class Polling {
+    /** A client needs 20 to 40 µs for an answer and its next request. */
+    static final long NANOS = 50_000;
+
+    private static final int LONGEST_PAUSE = 1023;
+
+    private int pause;
+    private int left;
+
+    /** Whether to do it for the next read. */
+    boolean isWorthwhile() {
+      if (left > 0) {
+        left--;
+        return false;
+      }
+      return true;
+    }
+
+    /** Records whether something has come in time. */
+    void ended(boolean found) {
+      pause = found ? 0 : Math.min(2 * pause + 1, LONGEST_PAUSE);
+      left = pause;
+    }
+  }
+
+  /**
+   * When the kernel asks a silent peer whether it is there, and how often before it gives it up.
+   *
+   * @param idle seconds until it asks first
+   * @param interval seconds between two questions
+   */
+  public record Keepalive(int idle, int interval, int count) {
+
+    /**
+     * Has the kernel do so from now on; nothing happens to a Unix socket, or one that has ended.
+     */
+    public void startOn(SocketChannel socket) {
+      if (!socket.supportedOptions().contains(ExtendedSocketOptions.TCP_KEEPIDLE)) {
+        return;
+      }
+      try {
+        socket.setOption(StandardSocketOptions.SO_KEEPALIVE, true);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPINTERVAL, interval);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPCOUNT, count);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPIDLE, idle);
+      } catch (IOException e) {
+        // it has ended, or will be noticed later
       }
     }
   }

@@ -5,12 +5,18 @@ import static io.mirrorctl.scsi.Opcode.Amount.exactly;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** Changes blocks by what they hold, while no other initiator, node or NBD client writes there. */
+/**
+ * Commands that change blocks in one step. COMPARE AND WRITE and ORWRITE go by what the blocks
+ * hold, while no other initiator, node or NBD client writes there. Of a WRITE ATOMIC all blocks are
+ * there or none, whatever happens.
+ */
 final class AtomicUpdates {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -28,7 +34,15 @@ final class AtomicUpdates {
                   WRITE,
                   AtomicUpdates::orWrite)
               .at(Span.SIXTEEN)
-              .taking(AtomicUpdates::written));
+              .taking(AtomicUpdates::written),
+          Opcode.of(
+                  "WRITE ATOMIC(16)",
+                  "9c 18 ffffffffffffffff 0000 ffff 1f 00",
+                  WRITE,
+                  AtomicUpdates::writeAtomically)
+              .where(UnitShape::atomic)
+              .at(Span.SIXTEEN_SHORT)
+              .taking(AtomicUpdates::writtenAtomically));
 
   private static final int FUA = 0x08;
 
@@ -109,5 +123,27 @@ final class AtomicUpdates {
                 length,
                 update,
                 task.cdb().has(1, FUA) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+  }
+
+  private static long writtenAtomically(ScsiTask task) throws CheckCondition {
+    if (task.blocks() > BlockLimits.ATOMIC) {
+      throw task.wrongLength();
+    }
+    return task.bytes();
+  }
+
+  private static ScsiResult writeAtomically(ScsiTask task) throws Refusal, IOException {
+    checkLength(task, (int) task.bytes());
+    if (task.blocks() > 0) {
+      try {
+        task.unit().device().writeAtomically(task.offset(), task.data());
+      } catch (DeviceException e) {
+        if (e.failure() == IoFailure.NOT_SUPPORTED) { // it was taken away from the array
+          throw new CheckCondition(Opcodes.INVALID_OPCODE);
+        }
+        throw e;
+      }
+    }
+    return ScsiResult.GOOD;
   }
 }

@@ -6,14 +6,23 @@ import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import java.nio.ByteBuffer;
 import java.util.List;
+import java.util.Set;
 
-/** What a unit says of itself and of its state. */
+/** What a unit says of itself, its state and its size, and which units there are. */
 final class Identity {
   static final List<Opcode> COMMANDS =
       List.of(
           Opcode.of("TEST UNIT READY", "00 00000000 00", MEDIUM, task -> ScsiResult.GOOD),
           Opcode.of("REQUEST SENSE", "03 01 0000 ff 00", IDENTITY, Identity::requestSense),
-          Opcode.of("INQUIRY", "12 01 ff ffff 00", IDENTITY, Identity::inquiry));
+          Opcode.of("INQUIRY", "12 01 ff ffff 00", IDENTITY, Identity::inquiry),
+          Opcode.of("READ CAPACITY(10)", "25 00 ffffffff 0000 01 00", MEDIUM, Identity::capacity10),
+          Opcode.of(
+              "READ CAPACITY(16)",
+              "9e/10 ffffffffffffffff ffffffff 01 00",
+              MEDIUM,
+              Identity::capacity16),
+          Opcode.of(
+              "REPORT LUNS", "a0 00 ff 000000 ffffffff 00 00", IDENTITY, Identity::reportLuns));
 
   /** Vendor, product and revision: 8, 16 and 4 characters. */
   private static final String PRODUCT = "MIRRORCTMirrored disk   1   ";
@@ -26,11 +35,14 @@ final class Identity {
   /** Qualifier and type of a device that is not there. */
   private static final int NO_UNIT = 0x7f;
 
+  private static final int WELL_KNOWN_ONLY = 1;
+  private static final int ALL_LUNS = 2;
+
   private Identity() {}
 
   /** Reports the state of the unit, as each sense goes with the command that it is about. */
   private static ScsiResult requestSense(ScsiTask task) {
-    Sense sense = task.hasUnit() ? state(task) : new Sense(0x5, 0x2500);
+    Sense sense = task.hasUnit() ? state(task) : Sense.NO_UNIT;
     return ScsiResult.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));
   }
 
@@ -72,5 +84,41 @@ final class Identity {
       data.putShort(STANDARDS_AT + Short.BYTES * i, (short) STANDARDS[i]);
     }
     return data;
+  }
+
+  private static ScsiResult capacity10(ScsiTask task) throws CheckCondition {
+    if (!task.cdb().has(8, 1) && task.cdb().u32(2) != 0) {
+      throw new CheckCondition(Sense.inCdb(2));
+    }
+    ByteBuffer data = ByteBuffer.allocate(8);
+    data.putInt((int) Math.min(task.unit().blocks() - 1, 0xffffffffL));
+    data.putInt(task.unit().blockSize());
+    return ScsiResult.of(data.flip());
+  }
+
+  private static ScsiResult capacity16(ScsiTask task) throws CheckCondition {
+    if (!task.cdb().has(14, 1) && task.cdb().u64(2) != 0) {
+      throw new CheckCondition(Sense.inCdb(2));
+    }
+    UnitShape shape = task.unit().shape();
+    ByteBuffer data = ByteBuffer.allocate(32);
+    data.putLong(task.unit().blocks() - 1).putInt(shape.blockSize()).put((byte) 0);
+    data.put((byte) Integer.numberOfTrailingZeros(shape.physicalBlockSize() / shape.blockSize()));
+    data.put((byte) (shape.thin() ? 0xc0 : 0));
+    return ScsiResult.of(data.clear(), task.cdb().u32(10));
+  }
+
+  /** Answered by every number, also where there is no unit. */
+  private static ScsiResult reportLuns(ScsiTask task) throws CheckCondition {
+    int select = task.cdb().u8(2);
+    if (select > ALL_LUNS) {
+      throw new CheckCondition(Sense.inCdb(2));
+    }
+    Set<Integer> luns =
+        select == WELL_KNOWN_ONLY ? Set.of() : task.nexus().target().units().keySet();
+    ByteBuffer data = ByteBuffer.allocate(8 + 8 * luns.size());
+    data.putInt(8 * luns.size()).putInt(0);
+    luns.forEach(lun -> data.putLong(Lun.encode(lun)));
+    return ScsiResult.of(data.flip(), task.cdb().u32(6));
   }
 }

@@ -5,6 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.TargetPortGroups.MasterWish;
+import io.mirrorctl.scsi.UnitNexus.UnflushedLosses;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.core.block.Batch;
+import java.io.IOException;
 import java.util.HexFormat;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
@@ -256,5 +258,31 @@ final class Opcode {
   @Override
   public String toString() {
     return name;
+  }
+
+  /**
+   * Carries a command out. Its CDB has been held against the {@link Opcode}, and its blocks, if it
+   * has some, lie inside the unit.
+   */
+  @FunctionalInterface
+  interface Handler {
+
+    /**
+     * Runs on a thread that may wait.
+     *
+     * @throws IOException what the device said; the initiator gets the sense that goes with it
+     */
+    ScsiResult run(ScsiTask task) throws Refusal, IOException;
+  }
+
+  /** Begins a command together with others, without a thread that waits for it. */
+  @FunctionalInterface
+  interface Starter {
+    /**
+     * Adds it to the batch; {@link ScsiTask#ended} is called when it has ended.
+     *
+     * @return false, and nothing has happened, if that cannot be: its {@link Handler} does it then
+     */
+    boolean start(ScsiTask task, Batch batch);
   }
 }

@@ -11,7 +11,6 @@ import org.jspecify.annotations.Nullable;
 /** The table of all commands there are. Its rows stand beside their handlers. */
 final class Opcodes {
   static final Sense INVALID_OPCODE = new Sense(0x5, 0x2000);
-  private static final Sense NO_UNIT = new Sense(0x5, 0x2500);
 
   /** In the order of operation codes and service actions. */
   static final List<Opcode> ALL =
@@ -19,21 +18,18 @@ final class Opcodes {
               AtomicUpdates.COMMANDS,
               Blocks.COMMANDS,
               Caching.COMMANDS,
-              Capacity.COMMANDS,
               ScsiDiagnostics.COMMANDS,
               ExtendedCopy.COMMANDS,
               Identity.COMMANDS,
               Modes.COMMANDS,
               Provisioning.COMMANDS,
               Removal.COMMANDS,
-              ReportLuns.COMMANDS,
               ReserveIn.COMMANDS,
               ReserveOut.COMMANDS,
               Sanitize.COMMANDS,
               SupportedOpcodes.COMMANDS,
               TargetPortGroups.COMMANDS,
               Verification.COMMANDS,
-              WriteAtomic.COMMANDS,
               WriteSame.COMMANDS)
           .flatMap(List::stream)
           .sorted(Comparator.comparingInt(Opcode::code).thenComparingInt(Opcode::action))
@@ -75,7 +71,7 @@ final class Opcodes {
   static Opcode of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
     Opcode row = row(cdb.opcode(), cdb.serviceAction());
     if (unit == null && (row == null || row.access() != IDENTITY)) {
-      throw new CheckCondition(NO_UNIT);
+      throw new CheckCondition(Sense.NO_UNIT);
     }
     if (row == null || (unit != null && !row.exists(unit))) {
       boolean isAction = unit != null && hasActions(cdb.opcode(), unit);

@@ -23,6 +23,7 @@ public record Sense(int key, int code, long information, int field) {
   static final Sense LENGTH_ERROR = new Sense(0x5, 0x1a00);
 
   static final Sense LBA_OUT_OF_RANGE = new Sense(0x5, 0x2100);
+  static final Sense NO_UNIT = new Sense(0x5, 0x2500);
   static final Sense WRITE_PROTECTED = new Sense(0x7, 0x2700);
   static final Sense MISCOMPARE = new Sense(0xe, 0x1d00);
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.LunRecord.Cause;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -7,6 +8,8 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
 
 /** Reports through which heads a unit is reached, and lets initiators choose its master. */
 final class TargetPortGroups {
@@ -155,5 +158,41 @@ final class TargetPortGroups {
 
   private static boolean isWantedOptimized(PortGroup group, List<Wanted> wanted) {
     return wanted.contains(new Wanted(group.tag(), AccessState.OPTIMIZED));
+  }
+
+  /**
+   * Which initiator was the last to choose the master of a unit. That holds for a while against
+   * others: two hosts that each reach another head would else move the unit back and forth for
+   * ever.
+   *
+   * <p>Threading: safe from any thread.
+   */
+  static final class MasterWish {
+    private static final long HOLDS = TimeUnit.SECONDS.toNanos(30);
+
+    private final Env env;
+    private volatile @Nullable Wish last;
+
+    private record Wish(String initiator, long at) {}
+
+    MasterWish(Env env) {
+      this.env = env;
+    }
+
+    /** Takes note of a change; each head hears of all. */
+    void heard(LunRecord.Change change) {
+      if (change.cause() == LunRecord.Cause.ROLES && change.by().isPresent()) {
+        String initiator = change.by().get().registrant().initiator().name();
+        last = new Wish(initiator, env.ticker().read());
+      }
+    }
+
+    /** Whether an initiator has to wait before it chooses another one. */
+    boolean holdsAgainst(InitiatorPort initiator) {
+      Wish wish = last;
+      return wish != null
+          && !wish.initiator.equals(initiator.name())
+          && env.ticker().read() - wish.at < HOLDS;
+    }
   }
 }

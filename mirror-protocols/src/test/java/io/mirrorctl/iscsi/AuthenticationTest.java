@@ -8,6 +8,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ObjectArrays;
 import com.google.common.io.BaseEncoding;
+import io.mirrorctl.iscsi.Authentication.ChapAlgorithm;
+import io.mirrorctl.iscsi.Login.LoginStatus;
 import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Credentials;
 import java.util.Base64;

@@ -11,6 +11,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.iscsi.RawInitiator.Received;
 import io.mirrorctl.iscsi.RawInitiator.Sent;
 import io.mirrorctl.net.Endpoint;

@@ -5,6 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.Login.LoginAnswer;
+import io.mirrorctl.iscsi.Login.LoginRequest;
+import io.mirrorctl.iscsi.Login.LoginStatus;
 import java.nio.ByteBuffer;
 import java.util.LinkedHashMap;
 import java.util.Map;

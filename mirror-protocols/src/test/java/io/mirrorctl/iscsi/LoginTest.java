@@ -5,6 +5,9 @@ import static io.mirrorctl.iscsi.TestTargets.HOST;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.iscsi.Login.LoginAnswer;
+import io.mirrorctl.iscsi.Login.LoginRequest;
+import io.mirrorctl.iscsi.Login.LoginStatus;
 import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Credentials;
 import io.mirrorctl.scsi.InitiatorPort;

@@ -5,6 +5,7 @@ import static io.mirrorctl.iscsi.LoginTest.OPERATIONAL_TO_FULL;
 import static io.mirrorctl.iscsi.LoginTest.names;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.iscsi.Login.LoginStatus;
 import java.util.Map;
 import java.util.Optional;
 import org.junit.jupiter.api.Test;

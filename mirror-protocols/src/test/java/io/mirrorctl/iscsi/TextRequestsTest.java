@@ -11,6 +11,7 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.iscsi.Targets.Offer;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
 import io.mirrorctl.iscsi.TextRequests.TextAnswer;
+import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.scsi.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.util.ArrayList;

@@ -2,6 +2,7 @@ package io.mirrorctl.net;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.net.Line.Polling;
 import org.junit.jupiter.api.Test;
 
 class PollingTest {

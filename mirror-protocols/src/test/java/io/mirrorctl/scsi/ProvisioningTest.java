@@ -3,6 +3,7 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Initiator.outcome;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.scsi.Provisioning.BlockRuns;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;

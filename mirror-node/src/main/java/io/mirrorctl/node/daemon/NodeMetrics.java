@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.iscsi.TargetTraffic;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;

@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.IscsiConfig;
 import io.mirrorctl.iscsi.IscsiServer;
-import io.mirrorctl.iscsi.TargetTraffic;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.NodeTargets;

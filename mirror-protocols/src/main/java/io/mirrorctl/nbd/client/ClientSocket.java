@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Keepalive;
+import io.mirrorctl.net.Line.Keepalive;
 import io.mirrorctl.net.Retransmissions;
 import java.io.Closeable;
 import java.io.IOException;
