@@ -220,6 +220,9 @@ final class LoneHeadWorld {
             case 2 -> hold(initiator);
             default -> write(initiator);
           }
+          if (strikes(1000)) {
+            simulation.after(Duration.ZERO, this::kill);
+          }
         } catch (Refusal e) {
           check(!calm, "it refuses without a cause: %s", e.getMessage());
         } catch (IOException | InterruptedException e) {

@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
-import io.mirrorctl.node.targets.NodeTargets;
+import io.mirrorctl.node.targets.KnownTargets;
 import java.io.IOException;
 import java.util.Locale;
 import java.util.Optional;
@@ -24,7 +24,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
   @FunctionalInterface
   interface Luns {
     /** Empty if it is no LUN. */
-    Optional<NodeTargets.Use> use(UUID array) throws IOException;
+    Optional<KnownTargets.Use> use(UUID array) throws IOException;
   }
 
   /** Returns the array as it is in use then. */
@@ -172,7 +172,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
 
   /** Initiators take a disk that is away for a broken one. */
   private void checkNoInitiators(NodeArray array) throws IOException {
-    Optional<NodeTargets.Use> lun = luns.use(array.uuid());
+    Optional<KnownTargets.Use> lun = luns.use(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
       throw ArrayException.refused(
           "it has to be stopped for that, and is %s, which %s may be using; log out there first"
@@ -182,7 +182,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
 
   /** Its blocks are those of the array as it was mapped. */
   private void checkNoLun(NodeArray array) throws IOException {
-    Optional<NodeTargets.Use> lun = luns.use(array.uuid());
+    Optional<KnownTargets.Use> lun = luns.use(array.uuid());
     if (lun.isPresent()) {
       throw ArrayException.refused(
           "it is %s, whose blocks stay as they are; run mirrorctl target unmap %s %d first, and map it again afterwards"

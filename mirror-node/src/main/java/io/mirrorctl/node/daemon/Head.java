@@ -4,13 +4,18 @@ import com.google.common.io.Closer;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.ha.HeadGates;
 import io.mirrorctl.ha.link.LinkConfig;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterSeat;
-import io.mirrorctl.node.cluster.HeadLock;
+import io.mirrorctl.node.targets.HeadLink;
+import io.mirrorctl.node.targets.JointTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.SharedTargets;
-import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTargets;
 import java.io.Closeable;
 import java.io.IOException;
@@ -20,24 +25,28 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's part in serving the iSCSI targets of its cluster. Those with one head it serves when
- * it has the lock of the head: it stands by until then, serves while no other node can have it, and
- * stands by again. The others it serves together with the other nodes, as a {@link JointHead}.
+ * This node's part in serving the iSCSI targets of its cluster. Those with a mode it serves
+ * together with the other nodes. Those without it serves while it has the lock {@code head}, and
+ * stands by otherwise. Another node gets that lock when this one has given it up, or can do no harm
+ * any more: it is out of the cluster, its lease is over, and it is fenced where that is required.
  *
- * <p>Threading: each incarnation of the node has a thread for it.
+ * <p>Threading: each incarnation of the node has a thread for each kind of target.
  */
 final class Head implements ClusterSeat.Tenant, Closeable {
   private static final System.Logger LOG = System.getLogger(Head.class.getName());
 
-  /** After so long the LUNs whose arrays are still missing are shown as not ready. */
+  /** After so long LUNs whose arrays are still missing are not ready, or left to other heads. */
   private static final Duration FOR_ARRAYS = Duration.ofSeconds(30);
 
   private static final Duration LOOK = Duration.ofMillis(100);
@@ -152,8 +161,11 @@ final class Head implements ClusterSeat.Tenant, Closeable {
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
 
-    /** Whether nothing of initiators can be under way here. */
-    private boolean idle = true;
+    /** Complete when the targets with a mode are served, or cannot be now. */
+    private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
+
+    /** The kinds of targets of which something of initiators can be under way here. */
+    private final Set<Portals.Side> busy = ConcurrentHashMap.newKeySet();
 
     Term(ClusterNode node) {
       this.node = node;
@@ -172,16 +184,15 @@ final class Head implements ClusterSeat.Tenant, Closeable {
     void run() {
       try {
         HeadGates gates = HeadGates.join(node.lockspaces(), node.membership(), Map.of());
-        var joint = new JointHead(name, node, gates, targets, portals, interlink, news, over, env);
-        env.ioWhenPossible(joint::run);
+        var joint = CompletableFuture.runAsync(() -> serveJointly(gates), env::ioWhenPossible);
         try {
-          joint.awaitBegun();
+          jointBegun.join();
           serveInTurn(gates);
         } catch (IOException e) {
           failed(e); // at once: the other part goes on
         } finally {
-          joint.awaitEnd();
-          if (idle && joint.isIdle()) {
+          joint.join();
+          if (busy.isEmpty()) {
             gates.close(); // else others go on when this node is out of the cluster
           }
         }
@@ -193,55 +204,10 @@ final class Head implements ClusterSeat.Tenant, Closeable {
       }
     }
 
-    private void serveInTurn(HeadGates gates) throws IOException {
-      var lock = new HeadLock(node, gates.lockspace());
-      boolean isOurs = lock.tryTake();
-      while (isOurs || standBy(lock)) {
-        boolean failed = !tryToServe(lock, gates);
-        if (!idle) {
-          over.join();
-        }
-        if (over.isDone()) {
-          return;
-        }
-        CompletableFuture.anyOf(lock.release(), over).join();
-        isOurs = false;
-        if (failed) {
-          boolean _ = rests(AFTER_FAILURE); // another node may do better
-        }
-      }
-    }
-
     private void failed(IOException e) {
       if (!decided.completeExceptionally(e) && !over.isDone()) {
         LOG.log(Level.ERROR, "node {0} cannot serve iSCSI now: {1}", name, e.getMessage());
       }
-    }
-
-    private boolean tryToServe(HeadLock lock, HeadGates gates) {
-      try {
-        serve(lock, gates);
-        return true;
-      } catch (IOException e) {
-        failed(e);
-        return false;
-      }
-    }
-
-    /** Returns with the lock; false if all is over. */
-    private boolean standBy(HeadLock lock) {
-      if (over.isDone()) {
-        return false;
-      }
-      CompletableFuture<Boolean> taken = lock.take();
-      LOG.log(
-          Level.INFO,
-          "node {0} stands by: {1} serves iSCSI",
-          name,
-          targets.head().orElse("another node"));
-      decided.complete(null);
-      CompletableFuture.anyOf(taken, over).join();
-      return !over.isDone() && taken.join();
     }
 
     /** Waits so long; true if all is over. */
@@ -254,74 +220,174 @@ final class Head implements ClusterSeat.Tenant, Closeable {
       }
     }
 
+    /**
+     * Initiators take a disk that is not ready for a broken one, and a closed portal for neither.
+     */
+    private void awaitArrays(BooleanSupplier done) {
+      long until = env.millis() + FOR_ARRAYS.toMillis();
+      while (!done.getAsBoolean() && env.millis() < until && !rests(LOOK)) {
+        // they are being taken over, or into use
+      }
+    }
+
+    // targets with a mode
+
+    private void serveJointly(HeadGates gates) {
+      try {
+        boolean isOver = over.isDone();
+        while (!isOver) {
+          tryJointly(gates);
+          jointBegun.complete(null);
+          // what has not ended here cannot begin anew
+          isOver = busy.contains(Portals.Side.JOINT) || rests(AFTER_FAILURE);
+        }
+      } finally {
+        jointBegun.complete(null);
+      }
+    }
+
+    private void tryJointly(HeadGates gates) {
+      String trouble = "node %s cannot serve targets together with others now".formatted(name);
+      try {
+        serveWithOthers(gates);
+      } catch (IOException | IllegalStateException e) { // or it has a lock of its last attempt
+        if (!over.isDone()) {
+          LOG.log(Level.ERROR, "{0}: {1}", trouble, e.getMessage());
+        }
+      } catch (RuntimeException | Error e) { // a bug, or too few threads for the moment
+        LOG.log(Level.ERROR, trouble, e);
+      }
+    }
+
+    private void serveWithOthers(HeadGates gates) throws IOException {
+      busy.add(Portals.Side.JOINT);
+      try {
+        JointTargets joint =
+            targets.join(
+                gates,
+                new SharedTargets(node.lockspaces()),
+                node.self().node(),
+                new PortalDoor(portals, Portals.Side.JOINT),
+                new HeadLink.Setup(
+                    interlink,
+                    node.ensemble(),
+                    node.settings().heartbeat().sessionTimeout(),
+                    node.settings().ioMargin()));
+        awaitArrays(joint::isReady);
+        joint.begin();
+        jointBegun.complete(null);
+        while (!rests(LOOK)) {
+          joint.look();
+          news.look(targets.known().heads(Map.of()), joint.isInReserve());
+          news.lookAtPaths(targets.known().headsWithoutAddress());
+        }
+      } finally {
+        targets.leave();
+        busy.remove(Portals.Side.JOINT);
+      }
+    }
+
+    // targets without a mode
+
+    private void serveInTurn(HeadGates gates) throws IOException {
+      Lock lock = gates.lockspace().lock("head");
+      LockOutcome first =
+          Await.answer(
+              lock.convert(LockRequest.to(LockMode.EX).orBusy()), "asking who serves iSCSI");
+      boolean isOurs = first instanceof LockOutcome.Granted;
+      while (isOurs || standBy(lock)) {
+        boolean failed = false;
+        try {
+          serveAlone(gates);
+        } catch (IOException e) {
+          failed(e);
+          failed = true;
+        }
+        if (busy.contains(Portals.Side.SINGLE)) {
+          over.join();
+        }
+        if (over.isDone()) {
+          return;
+        }
+        if (node.ended().isEmpty()) { // it may take as long as ZooKeeper is away
+          CompletableFuture.anyOf(lock.convert(LockMode.NL), over).join();
+        }
+        isOurs = false;
+        if (failed) {
+          boolean _ = rests(AFTER_FAILURE); // another node may do better
+        }
+      }
+    }
+
+    /** Returns with the lock; false if all is over. */
+    private boolean standBy(Lock lock) {
+      if (over.isDone()) {
+        return false;
+      }
+      CompletableFuture<LockOutcome> taken = lock.convert(LockMode.EX);
+      LOG.log(
+          Level.INFO,
+          "node {0} stands by: {1} serves iSCSI",
+          name,
+          targets.known().head().orElse("another node"));
+      decided.complete(null);
+      CompletableFuture.anyOf(taken, over).join();
+      return !over.isDone() && taken.join() instanceof LockOutcome.Granted;
+    }
+
+    /** With the lock: whether no other node can have it at this moment, by this node's clocks. */
+    private boolean isHead() {
+      return node.lease().isPositive();
+    }
+
     /** Returns when this node may be the head no more, and nothing of initiators is under way. */
-    private void serve(HeadLock lock, HeadGates gates) throws IOException {
+    private void serveAlone(HeadGates gates) throws IOException {
       var shared = new SharedTargets(node.lockspaces());
+      var door = new PortalDoor(portals, Portals.Side.SINGLE);
       try (Closer inReverse = Closer.create()) {
-        idle = false;
+        busy.add(Portals.Side.SINGLE);
         inReverse.register(() -> {
           targets.end();
-          idle = true;
+          busy.remove(Portals.Side.SINGLE);
         });
-        targets.begin(gates, shared, lock::isHeld);
+        targets.begin(gates, shared, this::isHead);
         if (wanted.isPresent()) {
           inReverse.register(WantedLuns.make(wanted.get(), events, env));
         }
-        awaitArrays(lock);
-        inReverse.register(() -> rest(lock, shared));
-        inReverse.register(this::shutOut);
+        awaitArrays(() -> targets.isReady() || !isHead());
         inReverse.register(() -> {
-          if (!lock.isHeld()) {
-            targets.disconnect();
+          if (isHead()) {
+            shared.rests();
           }
         });
-        if (over.isDone() || !lock.isHeld()) {
+        inReverse.register(() -> targets.shut(door));
+        if (over.isDone() || !isHead()) {
           return;
         }
-        portals.open(Portals.Side.SINGLE, targets::servedAt);
+        door.open(targets::servedAt);
         targets.tellHead(shared);
         LOG.log(
             decided.complete(null) ? Level.INFO : Level.WARNING, // the second is a takeover
             "node {0} serves iSCSI at {1}",
             name,
             portals.addresses());
-        while (lock.isHeld() && !rests(lock.left())) {
+        while (isHead() && !rests(node.lease())) {
           // the lease was renewed meanwhile
         }
         LOG.log(over.isDone() ? Level.INFO : Level.WARNING, "node {0} serves iSCSI no more", name);
       }
     }
+  }
 
-    /** Returns when no initiator is connected to the targets with one head. */
-    private void shutOut() throws IOException {
-      targets.servedAt(List.of());
-      portals.close(Portals.Side.SINGLE);
-      targets.disconnect();
-      targets.awaitNobody();
+  private record PortalDoor(Portals portals, Portals.Side side) implements NodeTargets.Door {
+    @Override
+    public void open(Consumer<List<Endpoint>> shows) throws IOException {
+      portals.open(side, shows);
     }
 
-    private void rest(HeadLock lock, SharedTargets shared) throws IOException {
-      if (lock.isHeld()) {
-        shared.rests();
-      }
-    }
-
-    /**
-     * Initiators take a disk that is not ready for a broken one, and a closed portal for neither.
-     */
-    private void awaitArrays(HeadLock lock) {
-      long until = env.millis() + FOR_ARRAYS.toMillis();
-      while (!areReady() && lock.isHeld() && env.millis() < until && !rests(LOOK)) {
-        // they are being taken over, or into use
-      }
-    }
-
-    private boolean areReady() {
-      return targets.list().stream()
-          .filter(target -> target.mode().equals("failover"))
-          .flatMap(target -> target.luns().stream())
-          .map(TargetStatus.Lun::state)
-          .noneMatch("waiting"::equals); // one that is lost waits for an operator
+    @Override
+    public void close() throws IOException {
+      portals.close(side);
     }
   }
 }

@@ -21,6 +21,7 @@ import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import io.mirrorctl.node.cluster.PutOutException;
+import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.LunArrays;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.WantedTarget;
@@ -555,9 +556,9 @@ public final class Node implements Closeable {
     if (seat.isEmpty()) {
       return "";
     }
-    List<String> all = targets.map(NodeTargets::portals).orElse(List.of());
+    List<String> all = targets.map(NodeTargets::known).map(KnownTargets::portals).orElse(List.of());
     return " iscsi-head="
-        + targets.flatMap(NodeTargets::head).orElse("")
+        + targets.map(NodeTargets::known).flatMap(KnownTargets::head).orElse("")
         + (all.isEmpty() ? "" : " iscsi-portals=" + String.join(",", all));
   }
 

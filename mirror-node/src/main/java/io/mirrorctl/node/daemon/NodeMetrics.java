@@ -10,6 +10,7 @@ import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
@@ -81,7 +82,8 @@ final class NodeMetrics {
       addState(missing.name(), missing.state(), families);
     }
     seat.ifPresent(in -> addCluster(in, families));
-    for (TargetStatus target : targets.map(NodeTargets::list).orElse(List.of())) {
+    for (TargetStatus target :
+        targets.map(NodeTargets::known).map(KnownTargets::list).orElse(List.of())) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
     }
     return families.all();
@@ -189,7 +191,7 @@ final class NodeMetrics {
         cluster);
     to.add(
         Metric.CLUSTER_HEADS_WITHOUT_ADDRESS,
-        targets.map(all -> all.headsWithoutAddress().size()).orElse(0),
+        targets.map(all -> all.known().headsWithoutAddress().size()).orElse(0),
         cluster);
     look.flatMap(ClusterLook::view).ifPresent(view -> addView(view, cluster, to));
   }

@@ -11,6 +11,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import io.mirrorctl.node.cluster.Operations;
+import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.TargetChange;
 import java.io.IOException;
@@ -161,15 +162,21 @@ final class NodeService {
           new NodeRequest.Outcome(seat().operations().reportUnreachable(r.node()));
       case NodeRequest.SetQuorumOwner r -> new NodeRequest.Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
-      case NodeRequest.Targets _ -> targets.map(NodeTargets::list).orElse(List.of());
-      case NodeRequest.Heads _ -> targets().heads(dying());
-      case NodeRequest.Failover _ -> new NodeRequest.Outcome(targets().failOver());
-      case NodeRequest.Failback _ -> new NodeRequest.Outcome(targets().failBack());
-      case NodeRequest.Prefer r -> new NodeRequest.Outcome(targets().prefer(r.array(), r.node()));
-      case NodeRequest.RenewLun r -> new NodeRequest.Outcome(targets().renew(r.array()));
-      case NodeRequest.ForgetHead r -> new NodeRequest.Outcome(targets().forget(r.node()));
+      case NodeRequest.Targets _ ->
+          targets.map(NodeTargets::known).map(KnownTargets::list).orElse(List.of());
+      case NodeRequest.Heads _ -> targets().known().heads(dying());
+      case NodeRequest.Failover _ ->
+          new NodeRequest.Outcome(targets().operations().ofHeads().failOver());
+      case NodeRequest.Failback _ ->
+          new NodeRequest.Outcome(targets().operations().ofHeads().failBack());
+      case NodeRequest.Prefer r ->
+          new NodeRequest.Outcome(targets().operations().ofHeads().prefer(r.array(), r.node()));
+      case NodeRequest.RenewLun r ->
+          new NodeRequest.Outcome(targets().operations().renew(r.array()));
+      case NodeRequest.ForgetHead r ->
+          new NodeRequest.Outcome(targets().operations().forget(r.node()));
       case NodeRequest.ChangeTarget r ->
-          new NodeRequest.Outcome(targets().change(r.target()) + howLong(r.target()));
+          new NodeRequest.Outcome(targets().operations().change(r.target()) + howLong(r.target()));
     };
   }
 
@@ -217,8 +224,8 @@ final class NodeService {
                 .formatted(slots.self())));
   }
 
-  private Optional<NodeTargets.Use> use(UUID array) throws IOException {
-    return targets.isPresent() ? targets.get().useNow(array) : Optional.empty();
+  private Optional<KnownTargets.Use> use(UUID array) throws IOException {
+    return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
   }
 
   /** Another node may just have stopped it, too. */
@@ -244,7 +251,7 @@ final class NodeService {
           "%1$s is not stopped: %2$s has it attached, and a file system there would wait for it; first, on %2$s: mirrorctl detach %1$s. If %2$s is dead, try again in 10 s"
               .formatted(name, host.get()));
     }
-    Optional<NodeTargets.Use> use =
+    Optional<KnownTargets.Use> use =
         use(array.uuid()).filter(lun -> lun.lun().takes(name, array.request().readOnly()));
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.node.answer.PlainText;
-import io.mirrorctl.node.targets.LoginReport;
+import io.mirrorctl.node.targets.NodeTargets.LoginReport;
 import java.lang.System.Logger.Level;
 import java.time.InstantSource;
 

@@ -49,7 +49,7 @@ final class Troubles {
             scans.missing().stream()
                 .map(array -> waiting(array.name(), scans.reason(array.name()).orElse(""))),
             targets.stream()
-                .flatMap(all -> all.headsWithoutAddress().stream())
+                .flatMap(all -> all.known().headsWithoutAddress().stream())
                 .map(node -> NodeEvent.onePath(clock.instant(), node)))
         .flatMap(troubles -> troubles)
         .map(NodeEvent::asState)

@@ -1,6 +1,5 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunStore;
 import java.io.IOException;
@@ -33,7 +32,7 @@ final class CardKeeper {
     this.store = store;
     this.target = target.name();
     this.lun = lun;
-    this.array = MdUuid.parse(lun.uuid());
+    this.array = lun.arrayUuid();
   }
 
   /** Whose the array is, if it is in use here and another node's. */

@@ -3,7 +3,6 @@ package io.mirrorctl.node.targets;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.link.Interlink;
 import io.mirrorctl.ha.link.InterlinkStatus;
@@ -52,7 +51,7 @@ public final class HeadLink implements LinkView, Closeable {
   private final int group;
   private final long incarnation;
   private final Supplier<Heads> heads;
-  private final Supplier<ServedTargets> served;
+  private final ServedTargets served;
   private final CommandProxy proxy;
   private final Env env;
   private volatile @Nullable Interlink link;
@@ -65,6 +64,7 @@ public final class HeadLink implements LinkView, Closeable {
 
   /**
    * @param group tag of this head's portal group, which is the node's number
+   * @param proxy the way to the master of any LUN
    */
   HeadLink(
       Setup setup,
@@ -72,7 +72,8 @@ public final class HeadLink implements LinkView, Closeable {
       int group,
       long incarnation,
       Supplier<Heads> heads,
-      Supplier<ServedTargets> served,
+      ServedTargets served,
+      CommandProxy proxy,
       Env env) {
     this.setup = setup;
     this.node = node;
@@ -81,12 +82,7 @@ public final class HeadLink implements LinkView, Closeable {
     this.heads = heads;
     this.served = served;
     this.env = env;
-    this.proxy = new CommandProxy(name -> served.get().find(name).map(ServedTarget::scsi), env);
-  }
-
-  /** The way to the master of any LUN. */
-  CommandProxy proxy() {
-    return proxy;
+    this.proxy = proxy;
   }
 
   boolean isWanted() {
@@ -164,8 +160,7 @@ public final class HeadLink implements LinkView, Closeable {
   @Override
   public LinkTerms terms() {
     List<TargetRecord> targets =
-        served.get().all().stream()
-            .map(ServedTarget::record)
+        served.records().stream()
             .filter(record -> record.mode().equals(Optional.of(TargetMode.PROXY)))
             .toList();
     return new LinkTerms(
@@ -191,8 +186,8 @@ public final class HeadLink implements LinkView, Closeable {
   }
 
   private LinkTerms.Unit unit(TargetRecord target, TargetRecord.Lun lun) {
-    UUID array = MdUuid.parse(lun.uuid());
-    UnitSource.Unit unit = served.get().units().get(array);
+    UUID array = lun.arrayUuid();
+    UnitSource.Unit unit = served.units().get(array);
     boolean isKnown = unit != null && heads.get().haveAll(array); // else a head lacks the size
     UnitShape shape = lun.shape();
     String flags =

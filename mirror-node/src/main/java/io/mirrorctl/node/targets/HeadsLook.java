@@ -1,6 +1,5 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.link.InterlinkStatus;
 import io.mirrorctl.scsi.AccessState;
 import io.mirrorctl.scsi.HeadRoles;
@@ -42,7 +41,7 @@ final class HeadsLook {
     for (ServedTarget target : served.all()) {
       target.record().mode().ifPresent(mode -> modes.add(mode.word()));
       for (TargetRecord.Lun lun : target.record().luns()) {
-        UnitSource.Unit unit = served.units().get(MdUuid.parse(lun.uuid()));
+        UnitSource.Unit unit = served.units().get(lun.arrayUuid());
         if (unit != null) {
           add(target.record().name(), lun, unit);
         }
@@ -51,7 +50,7 @@ final class HeadsLook {
   }
 
   private void add(String target, TargetRecord.Lun lun, UnitSource.Unit unit) {
-    UUID array = MdUuid.parse(lun.uuid());
+    UUID array = lun.arrayUuid();
     LunRecord record = unit.state().record();
     HeadRoles roles = record.roles();
     for (PortGroup group : unit.groups().by(record)) {
@@ -78,6 +77,10 @@ final class HeadsLook {
             master.flatMap(this::name),
             roles.preferred().flatMap(this::name),
             isLost ? Optional.of(TargetStatus.lost(name)) : Optional.empty()));
+  }
+
+  List<HeadsStatus.Lun> luns() {
+    return luns;
   }
 
   private Stream<Heads.Head> living() {

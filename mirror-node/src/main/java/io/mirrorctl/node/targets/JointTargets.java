@@ -4,13 +4,14 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.HeadGates;
 import io.mirrorctl.ha.link.LinkPeer;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.targets.HeadComponents.Component;
+import io.mirrorctl.scsi.PortGroups;
+import io.mirrorctl.scsi.ScsiTarget;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -24,9 +25,8 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Consumer;
-import java.util.function.Function;
-import java.util.function.UnaryOperator;
+import java.util.function.BiFunction;
+import java.util.function.BooleanSupplier;
 
 /**
  * The targets that the heads of a cluster serve together, on one of them: docs/protocols/heads.md.
@@ -52,9 +52,11 @@ public final class JointTargets implements Closeable {
   private final int group;
   private final HeadGates gates;
   private final SharedTargets store;
-  private final LunArrays arrays;
+
   private final TargetTurn turn;
-  private final Door door;
+  private final TargetTurn.Follow follow;
+  private final NodeTargets.Door door;
+  private final HeadRoster roster;
   private final ServedTargets served;
   private final Masters masters;
   private final HeadOperations operations;
@@ -67,29 +69,13 @@ public final class JointTargets implements Closeable {
   private final HeadComponents components;
 
   private final Env env;
-  private volatile Heads heads = Heads.NONE;
 
+  /** Held by the thread that publishes this head's entry. */
   private final ReentrantLock looking = new ReentrantLock();
-
-  /** What the others know of this head; guarded by {@link #looking}. */
-  private Optional<HeadEntry> told = Optional.empty();
 
   private volatile List<String> portals = List.of();
   private volatile boolean open;
   private boolean begun;
-
-  /** The way of initiators to this node. */
-  public interface Door {
-    /**
-     * Lets them in.
-     *
-     * @param shows called with the addresses, before the first initiator comes
-     */
-    void open(Consumer<List<Endpoint>> shows) throws IOException;
-
-    /** Lets them in no more; sessions may go on, if others need the way. */
-    void close() throws IOException;
-  }
 
   /**
    * @param changes held by the thread that changes what this node serves
@@ -105,7 +91,7 @@ public final class JointTargets implements Closeable {
       SharedTargets store,
       TargetTurn.Follow follow,
       LunArrays arrays,
-      Door door,
+      NodeTargets.Door door,
       HeadLink.Setup interlink,
       Env env) {
     this.node = node;
@@ -114,20 +100,20 @@ public final class JointTargets implements Closeable {
     this.group = group;
     this.gates = gates;
     this.store = store;
-    this.arrays = arrays;
+    this.follow = follow;
     this.turn = new TargetTurn(gates.lockspace(), follow, env);
     this.door = door;
+    this.roster = new HeadRoster(group, store);
+    var proxy = new CommandProxy(this::scsiTarget, env);
+    BiFunction<UUID, TargetMode, PortGroups> groups =
+        (array, mode) -> new HeadGroups(array, mode, group, roster::heads, proxy);
+    var source = new UnitSource(arrays, store, Optional.of(gates), Optional.of(groups), env);
+    this.served = new ServedTargets(source, gates::hasLease);
     this.link =
-        new HeadLink(interlink, node, group, gates.incarnation(), this::heads, this::served, env);
-    this.served =
-        new ServedTargets(
-            new UnitsOfHeads(arrays, store, gates, group, () -> heads, link.proxy(), env),
-            gates::hasLease,
-            env);
-    this.masters = new Masters(group, () -> heads.without(store::isGone), env);
-    this.operations =
-        new HeadOperations(
-            node, served, masters, store, this::status, () -> heads, gates::isMember, env);
+        new HeadLink(
+            interlink, node, group, gates.incarnation(), roster::heads, served, proxy, env);
+    this.masters = new Masters(group, roster::living, env);
+    this.operations = new HeadOperations(node, served, masters, roster, env);
     this.components =
         new HeadComponents(
             new Component(RECORDS, turn::begin, turn, () -> gates.hasLease() ? "ok" : "held"),
@@ -139,15 +125,19 @@ public final class JointTargets implements Closeable {
                 MASTERSHIP, this::look, this::handOver, () -> leadsAny() ? "master" : "slave"));
   }
 
+  private Optional<ScsiTarget> scsiTarget(String name) {
+    return served.find(name).map(ServedTarget::scsi);
+  }
+
   private String linkState() {
     return link.status().map(now -> now.up() ? "up" : "down").orElse("none");
   }
 
   private boolean leadsAny() {
-    Heads now = heads;
-    return served.units().entrySet().stream()
+    return served.units().values().stream()
         .anyMatch(unit ->
-            now.master(unit.getValue().state().record().roles(), unit.getKey())
+            heads()
+                .master(unit.state().record().roles(), unit.array())
                 .filter(head -> head.entry().group() == group)
                 .isPresent());
   }
@@ -156,63 +146,36 @@ public final class JointTargets implements Closeable {
     return served;
   }
 
-  SharedTargets store() {
-    return store;
-  }
-
-  TargetTurn turn() {
-    return turn;
-  }
-
   Heads heads() {
-    return heads;
+    return roster.heads();
   }
 
   // changes
 
-  /** Makes a change that an operator wants; returns what was done, in a sentence. */
-  String change(TargetChange change, Function<UUID, Optional<NodeTargets.Use>> use)
-      throws IOException {
-    if (change instanceof TargetChange.Create create
-        && create.mode().equals(Optional.of(TargetMode.PROXY))
-        && !link.isWanted()) {
-      throw TargetOperations.refused(
-          "node %s has no interlink, which --mode proxy needs on each node that serves the target; start them with --interlink"
-              .formatted(node));
-    }
-    if (change instanceof TargetChange.Delete) {
-      checkUnused(change.target());
-    }
-    String done = targets(use).change(change);
-    settle();
-    look();
-    return done;
+  /**
+   * Makes a change while no other head makes one, by all that others have changed before.
+   *
+   * @param concernsAll whether all heads have to know of it before this returns
+   */
+  String inTurn(BooleanSupplier concernsAll, TargetTurn.Change<String> change) throws IOException {
+    return turn.change(() -> {
+      follow.follow();
+      boolean concerns = concernsAll.getAsBoolean();
+      String done = change.make();
+      if (concerns) {
+        turn.awaitAll();
+        forgetFormerLuns();
+      }
+      return done;
+    });
   }
 
-  /** Lets these initiators in to a target, and nobody else; returns its name. */
-  String allowOnly(
-      String target,
-      List<TargetRecord.Initiator> entries,
-      Function<UUID, Optional<NodeTargets.Use>> use)
-      throws IOException {
-    // a head that lacks a secret refuses that initiator, and others may have it
-    targets(use).allowOnly(target, entries, false);
-    return target;
-  }
-
-  private TargetOperations targets(Function<UUID, Optional<NodeTargets.Use>> use) {
-    return new TargetOperations(
-        served,
-        store,
-        arrays,
-        use,
-        this::lead,
-        target -> heads.sessions(target).stream().map(TargetStatus.Session::initiator).toList(),
-        env);
+  boolean hasInterlink() {
+    return link.isWanted();
   }
 
   /** A new LUN is this head's, and the others find that when they hear of it. */
-  private void lead(UUID array) throws IOException {
+  void lead(UUID array) throws IOException {
     awaitReady(served.units().get(array));
     look();
     masters.settle(array);
@@ -231,16 +194,9 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  private void checkUnused(String target) throws CommandException {
-    List<String> initiators = initiatorsElsewhere(target);
-    if (!initiators.isEmpty()) {
-      throw TargetOperations.inUse(target, initiators);
-    }
-  }
-
   /** The initiators connected to a target at other heads, with the names of those heads. */
-  private List<String> initiatorsElsewhere(String target) {
-    return heads.sessions(target).stream()
+  List<String> initiatorsElsewhere(String target) {
+    return heads().sessions(target).stream()
         .filter(session -> !session.head().equals(node)) // those here are known better
         .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
         .distinct()
@@ -250,7 +206,7 @@ public final class JointTargets implements Closeable {
   /** The initiators of a LUN at other heads that reach its array only through this head. */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =
-        heads.all().values().stream()
+        heads().all().values().stream()
             .noneMatch(head -> head.entry().group() != group && head.has(array));
     return isAlone && target.mode().equals(Optional.of(TargetMode.PROXY))
         ? initiatorsElsewhere(target.name())
@@ -258,11 +214,11 @@ public final class JointTargets implements Closeable {
   }
 
   /** Once all heads know of a change: nothing is kept about arrays that are no LUNs any more. */
-  void forgetFormerLuns() throws IOException {
+  private void forgetFormerLuns() throws IOException {
     Set<UUID> luns =
         store.read().stream()
             .flatMap(target -> target.luns().stream())
-            .map(lun -> MdUuid.parse(lun.uuid()))
+            .map(TargetRecord.Lun::arrayUuid)
             .collect(toImmutableSet());
     for (UUID array : store.luns()) {
       if (!luns.contains(array)) {
@@ -271,42 +227,13 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Serves what these records say from now on. */
-  void follow(List<TargetRecord> records) throws IOException {
-    Map<String, TargetRecord> wanted = new HashMap<>();
-    records.stream()
-        .filter(one -> one.mode().isPresent())
-        .forEach(one -> wanted.put(one.name(), one));
-    // an array may be another LUN now, also of another target, and is not two at a time
-    for (ServedTarget target : List.copyOf(served.all())) {
-      TargetRecord old = target.record();
-      TargetRecord now = wanted.get(old.name());
-      if (now == null) {
-        become(target, old.allowingOnly(List.of()));
-        served.remove(target);
-      } else {
-        become(target, now.keeping(old.luns()));
-      }
-    }
-    for (TargetRecord now : wanted.values()) {
-      Optional<ServedTarget> known = served.find(now.name());
-      if (known.isPresent()) {
-        become(known.get(), now);
-      } else {
-        served.add(now);
-      }
-    }
+  /** Serves what these records say from now on, together with these heads. */
+  void follow(List<TargetRecord> records, Heads heads) throws IOException {
+    roster.meet(heads);
+    served.follow(records);
     settle();
     if (begun) {
       look(); // the head that made a change may rely on which initiators are connected here
-    }
-  }
-
-  private void become(ServedTarget target, TargetRecord now) throws IOException {
-    if (!served.replace(target, now, () -> {})) {
-      throw new IOException(
-          "a disk still has a request of an initiator that %s lets in no longer"
-              .formatted(now.name()));
     }
   }
 
@@ -315,20 +242,19 @@ public final class JointTargets implements Closeable {
    * waits for an operator counts as well.
    */
   public boolean isReady() {
-    return served.units().entrySet().stream()
-        .allMatch(lun ->
-            lun.getValue().isReady()
-                || lun.getValue().state().isLost()
-                || isElsewhere(lun.getKey(), lun.getValue()));
+    return served.units().values().stream()
+        .allMatch(unit -> unit.isReady() || unit.state().isLost() || isElsewhere(unit));
   }
 
   /** Whether the interlink connects two other heads. */
   public boolean isInReserve() {
-    return heads.isInReserve(group);
+    return heads().isInReserve(group);
   }
 
-  private boolean isElsewhere(UUID array, UnitSource.Unit unit) {
-    return unit.groups().proxy() != null && unit.state().isServed() && heads.haveAny(array);
+  private boolean isElsewhere(UnitSource.Unit unit) {
+    return unit.groups().proxy() != null
+        && unit.state().isServed()
+        && heads().haveAny(unit.array());
   }
 
   /** Serves, but for the arrays that are not in use here yet; lets no initiator in. */
@@ -360,25 +286,22 @@ public final class JointTargets implements Closeable {
       open = true;
     } else if (!wanted && open) {
       open = false;
-      served.showAt(Optional.empty());
       portals = List.of();
-      door.close();
-      served.disconnect();
-      served.awaitNobody();
+      served.shut(door);
     }
   }
 
   /** Initiators that come find the targets, and their disks by this head. */
   private void show(List<Endpoint> addresses) {
     portals = addresses.stream().map(TargetLogins::told).toList();
-    HeadEntry _ = knowSelf();
-    served.showAt(Optional.of(new ServedTargets.Place(group, this::allPortals)));
+    roster.knowSelf(entry());
+    served.showAt(new ServedTargets.Place(group, this::allPortals));
   }
 
   private List<PortalAddress> allPortals() {
     var all = new ArrayList<PortalAddress>();
     portals.forEach(address -> all.add(new PortalAddress(address, group)));
-    for (Heads.Head head : heads.all().values()) {
+    for (Heads.Head head : heads().all().values()) {
       if (head.entry().group() != group) {
         head.entry()
             .addresses()
@@ -390,19 +313,11 @@ public final class JointTargets implements Closeable {
 
   // heads
 
-  /** Learns what the other heads say of themselves. */
-  void meet(Heads now) {
-    know(old -> {
-      Heads.Head own = old.all().get(group);
-      return own == null ? now : now.with(own.entry());
-    });
-  }
-
   /** Learns what all heads have reported about themselves so far, unless this one is cut off. */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
       var _ = Await.answer(gates.lockspace().catchUp(), "asking who serves targets");
-      meet(store.heads());
+      roster.meet(store.heads());
     }
   }
 
@@ -411,11 +326,7 @@ public final class JointTargets implements Closeable {
     looking.lock();
     try {
       link.look();
-      HeadEntry entry = knowSelf();
-      if (!told.equals(Optional.of(entry))) {
-        store.tell(entry);
-        told = Optional.of(entry);
-      }
+      roster.publish(entry());
       masters.look(served.units());
     } finally {
       looking.unlock();
@@ -433,24 +344,11 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  private synchronized void know(UnaryOperator<Heads> change) {
-    Heads now = change.apply(heads);
-    if (!now.equals(heads)) { // each command looks whether it is another object
-      heads = now;
-    }
-  }
-
-  private HeadEntry knowSelf() {
-    HeadEntry entry = entry();
-    know(now -> now.without(store::isGone).with(entry));
-    return entry;
-  }
-
   private HeadEntry entry() {
     List<String> arrays =
-        served.units().entrySet().stream()
-            .filter(unit -> unit.getValue().isReady())
-            .map(unit -> unit.getKey().toString())
+        served.units().values().stream()
+            .filter(UnitSource.Unit::isReady)
+            .map(unit -> unit.array().toString())
             .sorted()
             .toList();
     Map<String, List<TargetStatus.Session>> sessions = new HashMap<>();
@@ -463,18 +361,30 @@ public final class JointTargets implements Closeable {
         group, node, gates.incarnation(), portals, link.address(), arrays, sessions);
   }
 
-  HeadsStatus status() {
-    return status(Map.of());
-  }
-
   HeadsStatus status(Map<Long, String> dying) {
-    return new HeadsLook(node, heads, served, dying)
+    return new HeadsLook(node, heads(), served, dying)
         .status(components.status(), link.status(), link.other().map(LinkPeer::name));
   }
 
-  /** What operators do with the heads. */
-  HeadOperations operations() {
+  /** What operators do with the heads, by what other nodes have just done too. */
+  HeadOperations operations() throws IOException {
+    catchUp();
     return operations;
+  }
+
+  /** See {@link TargetOperations#forget}. */
+  String forget(String head) throws IOException {
+    return turn.change(() -> {
+      HeadEntry gone = operations().find(head).entry();
+      if (gates.isMember(gone.group())) {
+        throw TargetOperations.refused(
+            "%s is not forgotten, as it is in the cluster; stop it first".formatted(gone.node()));
+      }
+      operations.preferNowhere(gone);
+      store.forget(gone);
+      follow.follow();
+      return "%s is forgotten as a node that serves targets".formatted(gone.node());
+    });
   }
 
   /** Has other heads lead what this one leads, as far as they can. */
@@ -491,9 +401,6 @@ public final class JointTargets implements Closeable {
 
   private void closeDoor() throws IOException {
     begun = false;
-    if (!gates.hasLease()) {
-      served.disconnect();
-    }
     settle();
     rest();
   }
@@ -518,10 +425,15 @@ public final class JointTargets implements Closeable {
     }
   }
 
+  /** Follows no more changes of other heads. */
+  void endFollowing() {
+    turn.end();
+  }
+
   /** Serves nothing more; disconnects the remaining initiators. */
   @Override
   public void close() throws IOException {
-    turn.end();
+    endFollowing();
     components.endTo(RECORDS);
   }
 }

@@ -1,8 +1,6 @@
 package io.mirrorctl.node.targets;
 
 import com.google.common.io.Closer;
-import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
 import java.io.IOException;
 import java.util.Collection;
@@ -18,17 +16,19 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Targets that this node shows to initiators, with their units.
+ * Targets that this node shows to initiators, with their units: those with a mode, or those
+ * without.
  *
  * <p>Threading: one thread at a time changes them, any reads.
  */
 final class ServedTargets {
   private final UnitSource source;
   private final @Nullable BooleanSupplier mayAnswer;
-  private final Env env;
+
   private final ConcurrentSkipListMap<String, ServedTarget> all = new ConcurrentSkipListMap<>();
   private final Map<UUID, UnitSource.Unit> units = new ConcurrentHashMap<>();
   private volatile Optional<Place> place = Optional.empty();
+  private volatile boolean loaded;
 
   /**
    * Where initiators find them.
@@ -44,19 +44,26 @@ final class ServedTargets {
    * @param mayAnswer whether what this node knows of them counts at this moment, and no other node
    *     can have changed it; null if none ever does
    */
-  ServedTargets(UnitSource source, @Nullable BooleanSupplier mayAnswer, Env env) {
+  ServedTargets(UnitSource source, @Nullable BooleanSupplier mayAnswer) {
     this.source = source;
     this.mayAnswer = mayAnswer;
-    this.env = env;
+  }
+
+  UnitSource source() {
+    return source;
+  }
+
+  TargetStore store() {
+    return source.store();
   }
 
   boolean mayAnswer() {
     return mayAnswer == null || mayAnswer.getAsBoolean();
   }
 
-  /** Initiators can log in there from now on; nowhere if empty. */
-  void showAt(Optional<Place> now) {
-    place = now;
+  /** Initiators can log in there from now on. */
+  void showAt(Place now) {
+    place = Optional.of(now);
   }
 
   Optional<Place> place() {
@@ -72,9 +79,61 @@ final class ServedTargets {
     return Optional.ofNullable(all.get(name));
   }
 
+  List<TargetRecord> records() {
+    return all.values().stream().map(ServedTarget::record).toList();
+  }
+
+  /** Begins with what is kept. If that fails, the next call goes on with what is missing. */
+  void load() throws IOException {
+    if (!loaded) {
+      follow(store().read());
+      loaded = true;
+    }
+  }
+
+  /** Whether {@link #load} has succeeded. */
+  boolean isLoaded() {
+    return loaded;
+  }
+
+  /** Serves what those of the records say that are of its kind, and nothing else. */
+  void follow(List<TargetRecord> records) throws IOException {
+    Map<String, TargetRecord> wanted = new LinkedHashMap<>();
+    records.stream()
+        .filter(one -> one.hasMode() == source.isJoint())
+        .forEach(one -> wanted.put(one.name(), one));
+    // an array may be another LUN now, also of another target, and is not two at a time
+    for (ServedTarget target : List.copyOf(all())) {
+      TargetRecord old = target.record();
+      TargetRecord now = wanted.get(old.name());
+      if (now == null) {
+        become(target, old.allowingOnly(List.of()));
+        remove(target);
+      } else {
+        become(target, now.keeping(old.luns()));
+      }
+    }
+    for (TargetRecord now : wanted.values()) {
+      ServedTarget known = all.get(now.name());
+      if (known == null) {
+        add(now);
+      } else {
+        become(known, now);
+      }
+    }
+  }
+
+  private void become(ServedTarget target, TargetRecord now) throws IOException {
+    if (!replace(target, now, () -> {})) {
+      throw new IOException(
+          "a disk still has a request of an initiator that %s lets in no longer"
+              .formatted(now.name()));
+    }
+  }
+
   /** Adds a target with its LUNs. */
   void add(TargetRecord record) throws IOException {
-    var target = new ServedTarget(record, source.target(record.name()), mayAnswer, env);
+    var target = new ServedTarget(record, source.target(record.name()), mayAnswer, source.env());
     try {
       for (TargetRecord.Lun lun : record.luns()) {
         target.scsi().map(lun.number(), open(record, lun).logical());
@@ -92,7 +151,7 @@ final class ServedTargets {
 
   private UnitSource.Unit open(TargetRecord record, TargetRecord.Lun lun) throws IOException {
     UnitSource.Unit unit = source.open(record, lun);
-    units.put(MdUuid.parse(lun.uuid()), unit);
+    units.put(lun.arrayUuid(), unit);
     return unit;
   }
 
@@ -154,17 +213,15 @@ final class ServedTargets {
   }
 
   private void closeUnit(TargetRecord.Lun lun) throws IOException {
-    UnitSource.Unit unit = units.remove(MdUuid.parse(lun.uuid()));
+    UnitSource.Unit unit = units.remove(lun.arrayUuid());
     if (unit != null) {
       unit.rest().close();
     }
   }
 
   /** The unit of the array that this node knows by a name. */
-  Optional<Map.Entry<UUID, UnitSource.Unit>> unit(String array) {
-    return units.entrySet().stream()
-        .filter(one -> one.getValue().medium().name().equals(array))
-        .findFirst();
+  Optional<UnitSource.Unit> unit(String array) {
+    return units.values().stream().filter(one -> one.medium().name().equals(array)).findFirst();
   }
 
   /** The units by their arrays. */
@@ -172,14 +229,15 @@ final class ServedTargets {
     return units;
   }
 
-  /** Ends all sessions, without waiting for what they do. */
-  void disconnect() {
-    all.values().forEach(ServedTarget::disconnect);
-  }
-
-  /** Waits until no initiator is connected, as by {@link #disconnect}. */
-  void awaitNobody() throws IOException {
-    for (ServedTarget target : all.values()) {
+  /** Lets initiators in no more, and returns when none is connected. */
+  void shut(NodeTargets.Door door) throws IOException {
+    if (!mayAnswer()) {
+      all().forEach(ServedTarget::disconnect); // their commands need not be finished
+    }
+    place = Optional.empty();
+    door.close();
+    all().forEach(ServedTarget::disconnect);
+    for (ServedTarget target : all()) {
       target.awaitNobody();
     }
   }

@@ -67,7 +67,7 @@ final class TargetFiles implements TargetStore {
   private TargetRecord read(Path file) throws IOException {
     TargetRecord target;
     try {
-      target = TargetCodec.decode(SmallFile.readText(file));
+      target = TargetRecord.decode(SmallFile.readText(file));
       checkArgument(file.equals(file(target.name())), "it is that of %s", target.name());
     } catch (CharacterCodingException e) {
       throw unusable(file, "it is no text");
@@ -91,7 +91,7 @@ final class TargetFiles implements TargetStore {
         directory,
         PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
     lock();
-    SmallFile.replace(file(target.name()), TargetCodec.encode(target).getBytes(UTF_8));
+    SmallFile.replace(file(target.name()), target.encode().getBytes(UTF_8));
   }
 
   @Override

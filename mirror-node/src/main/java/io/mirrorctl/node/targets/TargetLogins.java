@@ -1,5 +1,7 @@
 package io.mirrorctl.node.targets;
 
+import com.google.common.cache.Cache;
+import com.google.common.cache.CacheBuilder;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
@@ -10,40 +12,28 @@ import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
 
 /** The targets of a node as initiators see them. Threading: any thread. */
 final class TargetLogins implements Targets {
   private static final String NO_LEASE =
       "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 
-  private final Supplier<List<ServedTargets>> served;
-  private final TargetsElsewhere elsewhere;
-  private final BooleanSupplier hasLease;
+  private final KnownTargets known;
 
   /** Separate, so that a flood of refusals or of losses does not hide the other kind. */
   private final Incidents refusals;
 
   private final Incidents losses;
 
-  /**
-   * @param served all that this node serves now
-   * @param elsewhere what it knows of the others
-   * @param hasLease whether its lease is valid; also asked while it gives up its targets
-   */
-  TargetLogins(
-      Supplier<List<ServedTargets>> served,
-      TargetsElsewhere elsewhere,
-      BooleanSupplier hasLease,
-      LoginReport report,
-      Env env) {
-    this.served = served;
-    this.elsewhere = elsewhere;
-    this.hasLease = hasLease;
+  TargetLogins(KnownTargets known, NodeTargets.LoginReport report, Env env) {
+    this.known = known;
     this.refusals = new Incidents(report::refused, "logins were refused", env);
     this.losses = new Incidents(report::lost, "sessions were lost", env);
   }
@@ -69,7 +59,7 @@ final class TargetLogins implements Targets {
       return List.of();
     }
     var offers = new ArrayList<Offer>();
-    for (ServedTargets some : served.get()) {
+    for (ServedTargets some : known.served().toList()) {
       some.place()
           .ifPresent(place ->
               some.all()
@@ -80,18 +70,15 @@ final class TargetLogins implements Targets {
 
   @Override
   public Optional<String> outage() {
-    return hasLease.getAsBoolean() && served.get().stream().allMatch(ServedTargets::mayAnswer)
-        ? Optional.empty()
-        : Optional.of(NO_LEASE);
+    return known.hasLease() ? Optional.empty() : Optional.of(NO_LEASE);
   }
 
   @Override
   public boolean isAway(String target, String initiator) {
-    Optional<ServedTargets> here = among(target);
-    return here.flatMap(ServedTargets::place).isEmpty()
-        && here.flatMap(some -> some.find(target))
-            .map(ServedTarget::record)
-            .or(() -> elsewhere.find(target))
+    return known.among(target).flatMap(ServedTargets::place).isEmpty()
+        && known
+            .here(target)
+            .or(() -> known.inCluster(target))
             .flatMap(record -> record.entryFor(initiator))
             .isPresent();
   }
@@ -115,7 +102,7 @@ final class TargetLogins implements Targets {
   @Override
   public Nexus connect(String target, InitiatorPort initiator, int group, Runnable end)
       throws Unavailable {
-    Optional<ServedTargets> among = among(target);
+    Optional<ServedTargets> among = known.among(target);
     if (outage().isPresent()) {
       throw new Unavailable(NO_LEASE);
     }
@@ -128,10 +115,6 @@ final class TargetLogins implements Targets {
                 "%s was denied to %s a moment ago".formatted(target, initiator.name())));
   }
 
-  private Optional<ServedTargets> among(String target) {
-    return served.get().stream().filter(some -> some.find(target).isPresent()).findFirst();
-  }
-
   @Override
   public void refused(String initiator, String peer, String why) {
     String reason = outage().orElseGet(() -> why + advice(initiator).orElse(""));
@@ -141,9 +124,9 @@ final class TargetLogins implements Targets {
   /** How to let in an initiator to which no target is offered. */
   private Optional<String> advice(String initiator) {
     List<String> targets =
-        served.get().stream()
-            .flatMap(some -> some.all().stream())
-            .map(ServedTarget::record)
+        known
+            .served()
+            .flatMap(some -> some.records().stream())
             .filter(record -> record.entryFor(initiator).isEmpty())
             .map(TargetRecord::name)
             .toList();
@@ -165,5 +148,60 @@ final class TargetLogins implements Targets {
   void reportRest() {
     refusals.reportRest();
     losses.reportRest();
+  }
+
+  /**
+   * Reports one kind of incident, but not each time: an initiator is named once a minute, and only
+   * so many initiators are. The incidents of further ones are counted, and the count follows within
+   * a minute. Threading: any thread.
+   */
+  static final class Incidents {
+    private static final Duration QUIET = Duration.ofMinutes(1);
+    private static final int MOST_AT_A_TIME = 32;
+
+    private final BiConsumer<String, String> listener;
+    private final String kind;
+    private final Env env;
+    private final Cache<String, Boolean> named;
+
+    /** Counted, and not reported yet. */
+    private long rest;
+
+    /**
+     * @param listener takes the two parts of a sentence, as {@link NodeTargets.LoginReport} does
+     * @param kind what follows "8 more", as in "logins were refused"
+     */
+    Incidents(BiConsumer<String, String> listener, String kind, Env env) {
+      this.listener = listener;
+      this.kind = kind;
+      this.env = env;
+      this.named = CacheBuilder.newBuilder().ticker(env.ticker()).expireAfterWrite(QUIET).build();
+    }
+
+    synchronized void report(String initiator, String message) {
+      named.cleanUp();
+      if (named.getIfPresent(initiator) != null) {
+        return;
+      }
+      if (named.size() < MOST_AT_A_TIME) {
+        named.put(initiator, true);
+        listener.accept(initiator, message);
+      } else if (rest++ == 0) {
+        Future<?> _ =
+            env.timer()
+                .schedule(
+                    () -> env.ioWhenPossible(this::reportRest),
+                    QUIET.toSeconds(),
+                    TimeUnit.SECONDS);
+      }
+    }
+
+    /** Reports the count now, if there is one. */
+    synchronized void reportRest() {
+      if (rest > 0) {
+        listener.accept(rest + " more", kind + " in the last minute, too many to name each");
+        rest = 0;
+      }
+    }
   }
 }

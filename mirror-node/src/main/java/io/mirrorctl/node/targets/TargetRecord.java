@@ -1,6 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import static com.google.common.base.Preconditions.checkArgument;
+import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.toSet;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
@@ -9,10 +10,15 @@ import com.fasterxml.jackson.annotation.Nulls;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.scsi.UnitShape;
+import java.io.IOException;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.json.JsonMapper;
 
 /**
  * A target as it is kept: docs/reference/formats.md.
@@ -26,6 +32,17 @@ public record TargetRecord(
     String name, Optional<TargetMode> mode, List<Lun> luns, List<Initiator> initiators) {
   /** No LUN has a higher number: so far all initiators can count. */
   static final int HIGHEST_LUN = 255;
+
+  private static final int VERSION = 1;
+
+  private static final JsonMapper MAPPER =
+      JsonMapper.builder()
+          .enable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+          .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
+          .enable(DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES)
+          .build();
+
+  private record Content(int version, TargetRecord target) {}
 
   public TargetRecord {
     luns = ImmutableList.copyOf(luns);
@@ -60,17 +77,14 @@ public record TargetRecord(
       uuid = MdUuid.format(MdUuid.parse(uuid));
     }
 
+    UUID arrayUuid() {
+      return MdUuid.parse(uuid);
+    }
+
     /** As initiators see it. */
     UnitShape shape() {
       return new UnitShape(
-          MdUuid.parse(uuid),
-          array,
-          blockSize,
-          physicalBlockSize,
-          thin,
-          removable,
-          readOnly,
-          atomic);
+          arrayUuid(), array, blockSize, physicalBlockSize, thin, removable, readOnly, atomic);
     }
 
     /**
@@ -128,6 +142,21 @@ public record TargetRecord(
           user);
       checkArgument(secretFile.startsWith("/"), "%s is no absolute path", secretFile);
     }
+  }
+
+  /** Whether several heads serve it together. */
+  boolean hasMode() {
+    return mode.isPresent();
+  }
+
+  /** See {@link TargetMode#needsOrder}. */
+  boolean needsOrder() {
+    return mode.filter(TargetMode::needsOrder).isPresent();
+  }
+
+  /** The LUN that an array is. */
+  Optional<Lun> lun(UUID array) {
+    return luns.stream().filter(lun -> lun.arrayUuid().equals(array)).findFirst();
   }
 
   /** The LUN with this number. */
@@ -191,5 +220,27 @@ public record TargetRecord(
         mode,
         luns,
         initiators.stream().filter(one -> !one.name().equals(initiator)).toList());
+  }
+
+  /** The text that is kept. */
+  String encode() {
+    return MAPPER.writeValueAsString(new Content(VERSION, this));
+  }
+
+  /**
+   * Reads one.
+   *
+   * @throws IOException saying what is wrong with the text
+   */
+  static TargetRecord decode(String text) throws IOException {
+    try {
+      Content content = MAPPER.readValue(text, Content.class);
+      checkArgument(content.version() == VERSION, "its version is %s", content.version());
+      return requireNonNull(content.target(), "no target is in it");
+    } catch (JacksonException e) {
+      throw new IOException(e.getOriginalMessage(), e);
+    } catch (IllegalArgumentException | NullPointerException e) {
+      throw new IOException(e.getMessage(), e);
+    }
   }
 }

@@ -1,7 +1,6 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.format.MdUuid;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -47,7 +46,7 @@ public record TargetStatus(
         target.mode().equals(Optional.of(TargetMode.BALANCED)),
         target.mode().isPresent() ? Optional.empty() : heads.stream().findFirst(),
         heads,
-        target.luns().stream().map(lun -> of(lun, target.mode(), arrays, units)).toList(),
+        target.luns().stream().map(lun -> of(lun, target.needsOrder(), arrays, units)).toList(),
         target.initiators().stream().map(TargetStatus::of).toList(),
         sessions);
   }
@@ -66,12 +65,11 @@ public record TargetStatus(
 
   private static Lun of(
       TargetRecord.Lun lun,
-      Optional<TargetMode> mode,
+      boolean ordered,
       LunArrays arrays,
       Function<UUID, Optional<UnitSource.Unit>> units) {
-    UUID array = MdUuid.parse(lun.uuid());
-    BlockDevice medium =
-        arrays.medium(lun, mode.filter(TargetMode::needsOrder).isPresent(), Optional.empty());
+    UUID array = lun.arrayUuid();
+    BlockDevice medium = arrays.medium(lun, ordered, Optional.empty());
     Optional<UnitSource.Unit> unit = units.apply(array);
     return new Lun(
         lun.number(),

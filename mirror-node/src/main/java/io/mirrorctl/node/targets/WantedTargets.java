@@ -9,6 +9,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
 
@@ -22,11 +23,15 @@ public final class WantedTargets {
   private static final System.Logger LOG = System.getLogger(WantedTargets.class.getName());
 
   private final List<WantedTarget> wanted;
-  private final NodeTargets targets;
+  private final KnownTargets known;
+  private final TargetOperations operations;
+  private final LunArrays arrays;
 
   public WantedTargets(List<WantedTarget> wanted, NodeTargets targets) {
     this.wanted = wanted;
-    this.targets = targets;
+    this.known = targets.known();
+    this.operations = targets.operations();
+    this.arrays = known.arrays();
   }
 
   /**
@@ -38,7 +43,7 @@ public final class WantedTargets {
     Set<String> missing = new LinkedHashSet<>();
     for (WantedTarget one : wanted) {
       make(one);
-      targets.allowOnly(
+      operations.allowOnly(
           one.name(), one.initiators().stream().map(TargetRecord.Initiator::of).toList());
       applyLuns(one, missing);
     }
@@ -46,13 +51,13 @@ public final class WantedTargets {
   }
 
   private void make(WantedTarget one) throws IOException {
-    Optional<TargetRecord> known = targets.record(one.name());
-    if (known.isEmpty()) {
-      var _ = targets.change(new TargetChange.Create(one.name(), one.mode()));
-    } else if (!known.get().mode().equals(one.mode())) {
+    Optional<TargetRecord> made = known.here(one.name());
+    if (made.isEmpty()) {
+      var _ = operations.change(new TargetChange.Create(one.name(), one.mode()));
+    } else if (!made.get().mode().equals(one.mode())) {
       throw TargetOperations.refused(
           "target %s was made %s, and the configuration wants it %s; a target keeps its mode, so correct the file, or delete the target, which is made anew then"
-              .formatted(one.name(), inWords(known.get().mode()), inWords(one.mode())));
+              .formatted(one.name(), inWords(made.get().mode()), inWords(one.mode())));
     }
   }
 
@@ -64,13 +69,13 @@ public final class WantedTargets {
   }
 
   private TargetRecord record(WantedTarget one) {
-    return targets.record(one.name()).orElseThrow();
+    return known.here(one.name()).orElseThrow();
   }
 
   private void applyLuns(WantedTarget one, Set<String> missing) throws IOException {
     for (TargetRecord.Lun lun : record(one).luns()) {
       if (one.luns().stream().noneMatch(lun::isWhat)) {
-        var _ = targets.change(new TargetChange.Unmap(one.name(), lun.number()));
+        var _ = operations.change(new TargetChange.Unmap(one.name(), lun.number()));
       }
     }
     Map<TargetChange.Map, Integer> former = formerNumbers(one);
@@ -87,12 +92,43 @@ public final class WantedTargets {
   private Map<TargetChange.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
     Map<TargetChange.Map, Integer> former = new LinkedHashMap<>();
     for (TargetChange.Map map : one.luns()) {
-      Optional<UUID> array = isThere(map) ? Optional.empty() : targets.inUse(map.array());
+      Optional<UUID> array = isThere(map) ? Optional.empty() : inUse(map.array());
       if (array.isPresent()) {
-        targets.formerNumber(one.name(), array.get()).ifPresent(number -> former.put(map, number));
+        formerNumber(one.name(), array.get()).ifPresent(number -> former.put(map, number));
       }
     }
     return former;
+  }
+
+  /** The number that an array had at a target, by what is kept here or its disks say. */
+  private OptionalInt formerNumber(String target, UUID array) throws IOException {
+    OptionalInt kept = numbers(target).of(array);
+    Optional<LunCards.Place> place = arrays.cards().of(array);
+    if (kept.isPresent() || place.isEmpty()) {
+      return kept;
+    }
+    try {
+      return place.get().read().card().stream()
+          .filter(card -> card.target().equals(target))
+          .mapToInt(LunCard::lun)
+          .findFirst();
+    } catch (IOException e) {
+      return OptionalInt.empty(); // mapping the array reports the failure
+    }
+  }
+
+  private LunNumbers numbers(String target) throws IOException {
+    Optional<ServedTargets> among = known.among(target);
+    return (among.isPresent() ? among.get() : known.requireSingle()).store().numbers(target);
+  }
+
+  /** The UUID of an array that can be mapped now. */
+  private Optional<UUID> inUse(String array) {
+    try {
+      return Optional.of(arrays.find(array).uuid());
+    } catch (IOException e) {
+      return Optional.empty();
+    }
   }
 
   /** Makes an array a LUN, unless it is; false if it is not in use. */
@@ -102,11 +138,11 @@ public final class WantedTargets {
     if (isThere(map)) {
       return true;
     }
-    if (targets.inUse(map.array()).isEmpty()) {
+    if (inUse(map.array()).isEmpty()) {
       return false;
     }
     try {
-      var _ = targets.change(numbered(one, map, former));
+      var _ = operations.change(numbered(one, map, former));
     } catch (CommandException e) {
       if (e.code() != ExitCode.PROTECTED) {
         throw e;
@@ -117,7 +153,7 @@ public final class WantedTargets {
   }
 
   private boolean isThere(TargetChange.Map map) {
-    return targets.record(map.target()).stream()
+    return known.here(map.target()).stream()
         .flatMap(record -> record.luns().stream())
         .anyMatch(lun -> lun.isWhat(map));
   }
@@ -132,7 +168,7 @@ public final class WantedTargets {
     if (map.lun().isPresent() || former.containsKey(map)) {
       return map;
     }
-    LunNumbers numbers = targets.numbers(one.name());
+    LunNumbers numbers = numbers(one.name());
     Set<Integer> taken = record(one).numbers();
     taken.addAll(former.values());
     one.luns().forEach(other -> other.lun().ifPresent(taken::add));

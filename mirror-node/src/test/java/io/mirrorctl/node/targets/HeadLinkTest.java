@@ -2,60 +2,44 @@ package io.mirrorctl.node.targets;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.link.LinkPeer;
 import io.mirrorctl.ha.link.LinkTerms;
-import io.mirrorctl.scsi.ForgetfulStore;
-import io.mirrorctl.scsi.LogicalUnit;
-import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.PortGroups;
-import io.mirrorctl.scsi.ScsiTarget;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** What two heads have to agree on before they are connected. */
 class HeadLinkTest {
   private static final UUID ARRAY = new UUID(1, 2);
   private static final String TARGET = "iqn.2026-01.com.example:disks";
 
-  private record Units(long size) implements UnitSource {
-    @Override
-    public ScsiTarget target(String name) {
-      return new ScsiTarget(name);
-    }
+  @TempDir private Path directory;
 
-    @Override
-    public Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
-      var medium =
-          new ForwardingDevice(new SimDisk("vol", 1 << 20)) {
-            @Override
-            public long sizeBytes() {
-              return size;
-            }
-          };
-      LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
-      var logical = new LogicalUnit(medium, lun.shape(), state, Env.system());
-      return new Unit(logical, state, PortGroups.ONE_HEAD, medium, medium);
-    }
-
-    @Override
-    public void release(TargetRecord.Lun lun) {}
+  /** Whose arrays have this size. */
+  private ServedTargets served(long size) {
+    var arrays = new FakeArrays();
+    arrays.size = size;
+    var source =
+        new UnitSource(
+            arrays, new TargetFiles(directory), Optional.empty(), Optional.empty(), Env.system());
+    return new ServedTargets(source, null);
   }
 
   /** Of a head that has an array of this size in use; of 0 bytes if it does not have it. */
-  private static LinkTerms terms(long size, Heads heads) throws IOException {
+  private LinkTerms terms(long size, Heads heads) throws IOException {
     var lun =
         new TargetRecord.Lun(
             0, "vol", MdUuid.format(ARRAY), true, false, false, 512, 4096, false, false);
-    var served = new ServedTargets(new Units(size), null, Env.system());
+    var served = served(size);
     served.add(new TargetRecord(TARGET, Optional.of(TargetMode.PROXY), List.of(lun), List.of()));
     return link(1, heads, served).terms();
   }
@@ -64,7 +48,8 @@ class HeadLinkTest {
     var setup =
         new HeadLink.Setup(
             Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1));
-    return new HeadLink(setup, "n" + group, group, 1, () -> heads, () -> served, Env.system());
+    var proxy = new CommandProxy(_ -> Optional.empty(), Env.system());
+    return new HeadLink(setup, "n" + group, group, 1, () -> heads, served, proxy, Env.system());
   }
 
   private static Heads.Head head(int group, boolean hasArray) {
@@ -88,8 +73,8 @@ class HeadLinkTest {
         true);
   }
 
-  private static Optional<String> other(int group, Heads heads) {
-    var served = new ServedTargets(new Units(512), null, Env.system());
+  private Optional<String> other(int group, Heads heads) {
+    var served = served(512);
     return link(group, heads, served).other().map(LinkPeer::name);
   }
 

@@ -1,12 +1,207 @@
 package io.mirrorctl.node.targets;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.scsi.HeadRoles;
+import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.LunState;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-class HeadOperationsTest {
+/** How operators move LUNs between heads. */
+class HeadOperationsTest extends SeveralNodes {
+
+  @Test
+  void aHeadThatHasStoppedIsNotMadeTheMaster() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var there = new JointNode(server, 2)) {
+      here.create(A);
+      here.map(A, "vol");
+      there.follow();
+      there.targets.leave();
+      here.follow();
+      assertThatThrownBy(() -> here.targets.operations().ofHeads().failOver())
+          .hasMessage("n1 is still the master of vol: no other node has it in use");
+      assertThat(here.joint.heads().names()).containsExactly("n1");
+    }
+  }
+
+  /** Nothing that others tell comes by itself here. */
+  @Test
+  void aCommandGoesByWhatOtherHeadsHaveToldBefore() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var there = new JointNode(server, 2)) {
+      here.create(A);
+      here.map(A, "vol");
+      assertThat(here.targets.operations().ofHeads().failOver())
+          .isEqualTo("n1 is not the master of vol any more");
+      there.targets.leave();
+      there.gates.close();
+      assertThat(here.targets.operations().forget("n2")).contains("n2 is forgotten");
+    }
+  }
+
+  @Test
+  void aHeadThatStopsWaitsForTheDisksOfAllLunsAtOnce() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var there = new JointNode(server, 2)) {
+      here.create(A);
+      here.map(A, "one");
+      here.map(A, "two");
+      for (UUID array : here.joint.served().units().keySet()) {
+        assertThat(isMaster(here, array)).isTrue();
+      }
+      there.joint.look();
+      here.targets.follow(here.store);
+      List<LunState> busy =
+          there.joint.served().units().values().stream().map(UnitSource.Unit::state).toList();
+      for (LunState state : busy) {
+        LunRecord _ = state.enter();
+      }
+      var stop = CompletableFuture.runAsync(here.joint::handOver);
+      until(() -> busy.stream().allMatch(HeadOperationsTest::isWanted));
+      busy.forEach(LunState::leave);
+      stop.join();
+      assertThat(here.joint.status(Map.of()).luns())
+          .hasSize(2)
+          .allMatch(lun -> lun.master().equals(Optional.of("n2")));
+    }
+  }
+
+  @Test
+  void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
+    try (var here = new JointNode(server, 1)) {
+      var answer = new FutureTask<>(() -> here.targets.operations().ofHeads().failOver());
+      try (var there = new JointNode(server, 2)) {
+        here.create(A);
+        here.map(A, "vol");
+        there.joint.look();
+        here.targets.follow(here.store);
+        LunState busy = there.joint.served().units().values().iterator().next().state();
+        LunRecord _ = busy.enter();
+        Thread _ = Thread.ofVirtual().start(answer);
+        until(() -> isWanted(busy));
+      }
+      assertThatThrownBy(answer::get)
+          .hasMessageContaining("n1 is still the master of vol: n2 is away");
+    }
+  }
+
+  private static List<Optional<String>> preferred(JointNode asked) {
+    return asked.joint.status(Map.of()).luns().stream().map(HeadsStatus.Lun::preferred).toList();
+  }
+
+  @Test
+  void aLunPrefersWhomItIsToldAndNobodyWhoIsForgotten() throws Exception {
+    try (var there = new JointNode(server, 2)) {
+      try (var here = new JointNode(server, 1)) {
+        here.create(A);
+        here.map(A, "vol");
+        here.follow();
+        assertThat(preferred(here)).containsExactly(Optional.of("n1"));
+        assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+            .isEqualTo("vol prefers n2, which is its master whenever it can be");
+        assertThat(preferred(here)).containsExactly(Optional.of("n2"));
+        assertThatThrownBy(() -> here.targets.operations().ofHeads().prefer("vol", "n3"))
+            .hasMessageContaining("n3");
+        assertThatThrownBy(() -> here.targets.operations().ofHeads().prefer("lov", "n1"))
+            .hasMessageContaining("lov");
+
+        assertThat(there.targets.operations().ofHeads().prefer("vol", "1")).contains("n1");
+        assertThatThrownBy(() -> there.targets.operations().forget("n1"))
+            .hasMessage("n1 is not forgotten, as it is in the cluster; stop it first");
+      }
+      until(() -> {
+        there.follow();
+        return there.joint.heads().names().equals(List.of("n2"));
+      });
+      assertThat(there.store.heads().all()).containsOnlyKeys(1, 2);
+
+      assertThat(there.targets.operations().forget("n1")).contains("n1 is forgotten");
+
+      assertThat(there.store.heads().all()).containsOnlyKeys(2);
+      assertThat(there.joint.heads().all()).containsOnlyKeys(2);
+      there.joint.look();
+      until(() -> preferred(there).equals(List.of(Optional.of("n2"))));
+    }
+  }
+
+  @Test
+  void aHeadThatIsBackIsNotForgottenBeforeItServes() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var _ = new JointNode(server, 2, false)) {
+      long former = 0;
+      here.store.tell(
+          new HeadEntry(2, "n2", former, List.of(), Optional.empty(), List.of(), Map.of()));
+      here.follow();
+      assertThat(here.joint.heads().isUp(2)).isFalse();
+      assertThatThrownBy(() -> here.targets.operations().forget("n2"))
+          .hasMessage("n2 is not forgotten, as it is in the cluster; stop it first");
+    }
+  }
+
+  @Test
+  void thePreferredHeadThatGaveALunUpTakesItWhenItIsChosenAgain() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var there = new JointNode(server, 2)) {
+      here.create(A);
+      here.map(A, "vol");
+      there.joint.look();
+      here.targets.follow(here.store);
+      assertThat(here.targets.operations().ofHeads().failOver())
+          .isEqualTo("n1 is not the master of vol any more");
+
+      assertThat(here.targets.operations().ofHeads().prefer("vol", "n1"))
+          .isEqualTo("vol prefers n1, which is its master whenever it can be");
+
+      assertThat(here.joint.status(Map.of()).luns().getFirst().master()).contains("n1");
+      assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+          .contains("whenever it can be");
+      there.targets.leave();
+      here.targets.follow(here.store);
+      assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+          .isEqualTo(
+              "vol prefers n2, which is not its master now: n2 does not have the array in use");
+    }
+  }
+
+  @Tag("nightly") // it takes as long as initiators wait
+  @Test
+  void whoRelievesAHeadHearsWhatKeepsItsLuns() throws Exception {
+    try (var here = new JointNode(server, 1);
+        var there = new JointNode(server, 2)) {
+      here.create(A);
+      here.map(A, "vol");
+      there.joint.look();
+      here.targets.follow(here.store);
+      LunState busy = there.joint.served().units().values().iterator().next().state();
+      LunRecord _ = busy.enter(); // a disk does not answer there
+      assertThatThrownBy(() -> here.targets.operations().ofHeads().failOver())
+          .hasMessage(
+              "n1 is still the master of vol: another node does not let go of it, as a disk does not answer there, or its death is not sure");
+      busy.leave();
+
+      assertThat(here.targets.operations().ofHeads().failOver())
+          .isEqualTo("n1 is not the master of vol any more");
+    }
+  }
+
+  /** Whether a head that changes the record waits for the commands that are inside. */
+  private static boolean isWanted(LunState state) {
+    boolean entered = state.tryEnter() != null;
+    if (entered) {
+      state.leave();
+    }
+    return !entered;
+  }
+
   private static HeadRoles preferringFirst(int master) {
     return new HeadRoles(Optional.of(1), Optional.of(new HeadRoles.Master(master, 7)));
   }

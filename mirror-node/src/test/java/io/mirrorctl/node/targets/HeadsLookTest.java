@@ -3,7 +3,6 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableSortedMap;
-import io.mirrorctl.core.env.Env;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -22,7 +21,7 @@ class HeadsLookTest {
     for (Heads.Head head : heads) {
       all.put(head.entry().group(), head);
     }
-    var none = new ServedTargets(null, null, Env.system());
+    var none = new ServedTargets(null, null);
     return new HeadsLook("n1", new Heads(all.build()), none, Map.of())
         .status(List.of(), Optional.empty(), Optional.empty());
   }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.targets.TargetLogins.Incidents;
 import java.time.InstantSource;
 import java.util.ArrayList;
 import java.util.List;

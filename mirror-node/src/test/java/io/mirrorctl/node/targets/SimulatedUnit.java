@@ -13,7 +13,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.function.UnaryOperator;
 
 /**
  * A LUN as a simulated head serves it together with others, by the product's own classes: who is
@@ -33,10 +32,7 @@ public final class SimulatedUnit {
   private final CommandProxy link;
   private final Masters masters;
   private final Map<UUID, UnitSource.Unit> units;
-  private volatile Heads heads = Heads.NONE;
-
-  /** What the others know of this head. */
-  private Optional<HeadEntry> told = Optional.empty();
+  private final HeadRoster roster;
 
   /**
    * @param group tag of this head's group
@@ -51,8 +47,9 @@ public final class SimulatedUnit {
     this.store = new SharedTargets(node);
     this.target = new ScsiTarget(TARGET, incarnation);
     this.link = new CommandProxy(_ -> Optional.of(target), env);
-    this.masters = new Masters(group, () -> heads, env);
-    var groups = new HeadGroups(array, mode, group, () -> heads, link);
+    this.roster = new HeadRoster(group, store);
+    this.masters = new Masters(group, roster::heads, env);
+    var groups = new HeadGroups(array, mode, group, roster::heads, link);
     var shape = new UnitShape(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
     this.units = Map.of(array, new UnitSource.Unit(logical, state, groups, disk, () -> {}));
@@ -86,7 +83,7 @@ public final class SimulatedUnit {
    * and whether the link between two of them is up, which a third one cannot know.
    */
   public Object view() {
-    Heads now = heads;
+    Heads now = roster.heads();
     return List.of(now, link.isReachable() || !now.isLinked(group));
   }
 
@@ -101,30 +98,15 @@ public final class SimulatedUnit {
             Optional.of("n%d:3261".formatted(group)),
             List.of(array.toString()),
             Map.of());
-    know(now -> now.without(store::isGone).with(entry));
-    if (told.isEmpty()) {
-      store.tell(entry);
-      told = Optional.of(entry);
-    }
+    roster.publish(entry);
     masters.look(units);
   }
 
   private void meet() {
     try {
-      Heads now = store.heads();
-      know(old -> {
-        Heads.Head own = old.all().get(group);
-        return own == null ? now : now.with(own.entry());
-      });
+      roster.meet(store.heads());
     } catch (IOException e) {
       // told again when the servers are back, or this node is out
-    }
-  }
-
-  private void know(UnaryOperator<Heads> change) {
-    Heads now = change.apply(heads);
-    if (!now.equals(heads)) {
-      heads = now;
     }
   }
 }

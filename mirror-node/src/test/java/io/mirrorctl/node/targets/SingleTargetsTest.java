@@ -1,46 +1,37 @@
 package io.mirrorctl.node.targets;
 
-import static io.mirrorctl.node.targets.JointTargetsTest.WRITE;
-import static io.mirrorctl.node.targets.JointTargetsTest.hasRecord;
-import static io.mirrorctl.node.targets.JointTargetsTest.outcome;
+import static io.mirrorctl.node.targets.Outcomes.WRITE;
+import static io.mirrorctl.node.targets.Outcomes.outcome;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.node.targets.JointTargetsTest.Node;
 import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
 import java.io.IOException;
-import java.nio.file.Path;
 import java.util.UUID;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.io.TempDir;
 
 /** Targets that one node of a cluster at a time serves. */
-@Tag("safety")
-class SingleTargetsTest {
+class SingleTargetsTest extends SeveralNodes {
   private static final String DISKS = "iqn.2026-01.com.example:disks";
   private static final String KEY = "00".repeat(7) + "07";
   private static final String NO_KEY = "00".repeat(8);
 
-  private EmbeddedZooKeeper server;
   private UUID array;
 
   /**
    * The first node has mapped two arrays, and a host has reserved the second; then it has ended.
    */
   @BeforeEach
-  void reserve(@TempDir Path directory) throws Exception {
-    server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+  void reserve() throws Exception {
     try (var node = head(1)) {
-      var _ = node.targets.change(new TargetChange.Create(DISKS));
+      var _ = node.targets.operations().change(new TargetChange.Create(DISKS));
       node.map(DISKS, "good");
       node.map(DISKS, "vol");
-      var _ = node.targets.change(new TargetChange.Allow(DISKS, TargetChange.ANY));
+      var _ = node.targets.operations().change(new TargetChange.Allow(DISKS, TargetChange.ANY));
       array = node.arrays.find("vol").uuid();
       Nexus owner = connect(node, "owner");
       assertThat(outcome(owner, 1, "5f 00 00 0000 00000018 00", NO_KEY + KEY + NO_KEY))
@@ -54,23 +45,18 @@ class SingleTargetsTest {
     }
   }
 
-  @AfterEach
-  void stop() throws Exception {
-    server.close();
-  }
-
-  private Node head(int number) throws IOException {
-    var node = new Node(server, number);
+  private JointNode head(int number) throws IOException {
+    var node = new JointNode(server, number);
     node.targets.begin(node.gates, node.store, () -> true);
     return node;
   }
 
-  private static Nexus connect(Node node, String host) throws Exception {
+  private static Nexus connect(JointNode node, String host) throws Exception {
     return node.targets.logins().connect(DISKS, new InitiatorPort("iqn.a:" + host, 1), 1, () -> {});
   }
 
-  private static String state(Node node) {
-    return node.targets.list().getFirst().luns().getLast().state();
+  private static String state(JointNode node) {
+    return node.targets.known().list().getFirst().luns().getLast().state();
   }
 
   @Tag("proof")
@@ -88,10 +74,12 @@ class SingleTargetsTest {
       assertThat(state(node)).isEqualTo("lost");
       assertThat(hasRecord(node, array)).as("nobody has accepted it").isFalse();
 
-      assertThat(node.targets.renew("vol")).isEqualTo("vol is served again, with nothing reserved");
+      assertThat(node.targets.operations().renew("vol"))
+          .isEqualTo("vol is served again, with nothing reserved");
       assertThat(outcome(other, 1, WRITE)).isEqualTo("GOOD");
       assertThat(state(node)).isEqualTo("ready");
-      assertThatThrownBy(() -> node.targets.renew("vol")).hasMessageContaining("are not lost");
+      assertThatThrownBy(() -> node.targets.operations().renew("vol"))
+          .hasMessageContaining("are not lost");
       node.targets.end();
     }
     try (var node = head(4)) {
@@ -121,7 +109,7 @@ class SingleTargetsTest {
       node.targets.begin(node.gates, node.store, () -> true);
       assertThat(state(node)).isEqualTo("lost");
       node.store.lun(array).save(kept);
-      var _ = node.targets.renew("vol");
+      var _ = node.targets.operations().renew("vol");
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("RESERVATION_CONFLICT");
     }
   }

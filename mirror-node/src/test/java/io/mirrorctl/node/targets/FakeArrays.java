@@ -1,0 +1,106 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.OneNode.ARRAY;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+
+/** Any array is there; the best known is named vol. */
+final class FakeArrays implements LunArrays {
+
+  final Set<UUID> claimed = new HashSet<>();
+  final List<UUID> opened = new ArrayList<>();
+  final Set<UUID> closed = new HashSet<>();
+  final Set<UUID> atomic = new HashSet<>();
+  final Set<String> away = new HashSet<>();
+  long size = 1 << 20;
+  boolean inUse = true;
+  boolean endFails;
+  Optional<String> stuck = Optional.empty();
+  KeptCards cards = new KeptCards("node n1");
+
+  @Override
+  public Found find(String array) throws IOException {
+    if (!inUse || away.contains(array)) {
+      throw new IOException("no array " + array);
+    }
+    return new Found(
+        array.equals("vol") ? ARRAY : new UUID(1, array.hashCode()), 512, 4096, true, false, false);
+  }
+
+  @Override
+  public BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+    String name = lun.array();
+    UUID array = MdUuid.parse(lun.uuid());
+    opened.add(array);
+    return new ForwardingDevice(new SimDisk(name, 1 << 20)) {
+      @Override
+      public long sizeBytes() {
+        try {
+          LunCards.Place place = cards.of(array).orElseThrow();
+          boolean isFit = admission.isEmpty() || admission.get().admits(place);
+          return isFit ? size : 0;
+        } catch (IOException e) {
+          throw new UncheckedIOException(e);
+        }
+      }
+
+      @Override
+      public void close() throws IOException {
+        assertThat(claimed).as("nobody else writes before").contains(array);
+        if (stuck.filter(name::equals).isPresent()) {
+          throw new IOException("a disk still has a request");
+        }
+        closed.add(array);
+      }
+    };
+  }
+
+  @Override
+  public LunCards cards() {
+    return cards;
+  }
+
+  @Override
+  public void claim(UUID array) {
+    claimed.add(array);
+  }
+
+  @Override
+  public void claimEverywhere(UUID array) {}
+
+  @Override
+  public List<String> claimElsewhere(UUID array) {
+    claimed.add(array);
+    return List.of();
+  }
+
+  @Override
+  public void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException {
+    assertThat(claimed).as("nobody else writes before").contains(array);
+    if (endFails) {
+      throw new IOException("the end of the array cannot be written");
+    }
+    if (keeps) {
+      atomic.add(array);
+    } else {
+      atomic.remove(array);
+    }
+  }
+
+  @Override
+  public void release(UUID array) {
+    claimed.remove(array);
+  }
+}

@@ -1,0 +1,164 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.ha.HeadGates;
+import io.mirrorctl.ha.RealMember;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.targets.NodeTargets.LoginReport;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+
+/** A node that serves targets together with others. */
+final class JointNode implements AutoCloseable {
+
+  final RealMember member;
+  final Arrays arrays = new Arrays();
+  final SharedTargets store;
+  final SharedRecords luns;
+  final HeadGates gates;
+  final NodeTargets targets;
+  final JointTargets joint;
+
+  /** What happens as soon as initiators can come. */
+  Runnable opened = () -> {};
+
+  JointNode(EmbeddedZooKeeper server, int number) throws IOException {
+    this(server, number, true);
+  }
+
+  JointNode(EmbeddedZooKeeper server, int number, boolean begins) throws IOException {
+    member = new RealMember(server, "/targets-of-heads", number);
+    Lockspace.Node node = member.node();
+    store = new SharedTargets(node);
+    luns = new SharedRecords(node, "luns");
+    gates = HeadGates.join(node, member.membership(), Map.of());
+    targets = new NodeTargets("n" + number, arrays, new Unheard(), Env.system());
+    joint =
+        targets.join(
+            gates,
+            store,
+            number,
+            new NodeTargets.Door() {
+              @Override
+              public void open(Consumer<List<Endpoint>> shows) {
+                shows.accept(List.of(new Endpoint.Tcp("10.0.0." + number, 3260)));
+                opened.run();
+              }
+
+              @Override
+              public void close() {}
+            },
+            new HeadLink.Setup(
+                Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
+    if (begins) {
+      joint.begin();
+    }
+  }
+
+  void create(String target) throws IOException {
+    var _ =
+        targets
+            .operations()
+            .change(new TargetChange.Create(target, Optional.of(TargetMode.ACTIVE_ACTIVE)));
+  }
+
+  void map(String target, String array) throws IOException {
+    var _ = targets.operations().change(new TargetChange.Map(target, array));
+  }
+
+  void follow() {
+    try {
+      targets.follow(store);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  TargetRecord record(String target) {
+    return joint.served().find(target).orElseThrow().record();
+  }
+
+  @Override
+  public void close() {
+    joint.endFollowing();
+    member.close();
+  }
+
+  /** Any array is there. */
+  static final class Arrays implements LunArrays {
+    /** The names of those that LUNs have in use. */
+    final List<String> used = new CopyOnWriteArrayList<>();
+
+    private final KeptCards cards = new KeptCards("cluster c");
+
+    /** So often one that is looked at is not there yet. */
+    final AtomicInteger away = new AtomicInteger();
+
+    @Override
+    public Found find(String array) {
+      return new Found(new UUID(1, array.hashCode()), 512, 4096, true, false, true);
+    }
+
+    @Override
+    public BlockDevice medium(
+        TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+      String name = lun.array();
+      used.add(name);
+      return new ForwardingDevice(new SimDisk(name, 1 << 20)) {
+        @Override
+        public long sizeBytes() {
+          return away.getAndUpdate(left -> Math.max(0, left - 1)) > 0 ? 0 : super.sizeBytes();
+        }
+
+        @Override
+        public void close() {
+          used.remove(name);
+        }
+      };
+    }
+
+    @Override
+    public LunCards cards() {
+      return cards;
+    }
+
+    @Override
+    public void claim(UUID array) {}
+
+    @Override
+    public void claimEverywhere(UUID array) {}
+
+    @Override
+    public List<String> claimElsewhere(UUID array) {
+      return List.of();
+    }
+
+    @Override
+    public void keepAtomicWrites(UUID array, boolean keeps, boolean force) {}
+
+    @Override
+    public void release(UUID array) {}
+  }
+
+  private static final class Unheard implements LoginReport {
+    @Override
+    public void refused(String initiator, String message) {}
+
+    @Override
+    public void lost(String initiator, String message) {}
+  }
+}

@@ -1,0 +1,137 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.Outcomes.READY;
+import static io.mirrorctl.node.targets.Outcomes.WRITE;
+import static io.mirrorctl.node.targets.Outcomes.outcome;
+import static java.util.stream.Collectors.joining;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.LunState;
+import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.Refusal;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+
+/** Heads that serve a LUN together, when its record is removed from ZooKeeper. */
+class LostRecordsTest extends SeveralNodes {
+
+  private static String state(JointNode node) {
+    return node.joint.status(Map.of()).luns().stream()
+        .map(lun -> "%s %s".formatted(lun.array(), lun.trouble().isPresent() ? "lost" : "served"))
+        .collect(joining(", "));
+  }
+
+  private static LunState unit(JointNode node, String array) {
+    return node.joint.served().units().get(node.arrays.find(array).uuid()).state();
+  }
+
+  private static void look(JointNode node) {
+    try {
+      node.joint.look();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  private static void reset(LunState state) throws Exception {
+    var _ = state.change(new LunRecord.Change(LunRecord.Cause.RESET, Optional.empty()), now -> now);
+  }
+
+  @Test
+  void aRecordThatIsRemovedWhileAHeadKnowsItIsWrittenAgain() throws Exception {
+    try (var node = new JointNode(server, 1);
+        var other = new JointNode(server, 2)) {
+      node.create(A);
+      node.map(A, "vol");
+      UUID array = node.arrays.find("vol").uuid();
+      assertThat(isMaster(node, array)).as("who maps an array leads it").isTrue();
+      other.follow();
+
+      node.store.removeLun(array);
+      reset(unit(node, "vol"));
+      reset(unit(other, "vol"));
+      node.store.removeLun(array);
+      until(() -> hasRecord(node, array));
+
+      reset(unit(other, "vol"));
+      reset(unit(node, "vol"));
+      until(() -> unit(node, "vol").record().equals(unit(other, "vol").record()));
+      assertThatThrownBy(() -> node.targets.operations().renew("vol"))
+          .hasMessageContaining("are not lost");
+    }
+  }
+
+  @Test
+  void aLunWhoseRecordIsLostIsRefusedByAllHeadsUntilAnOperatorAcceptsThat() throws Exception {
+    UUID array;
+    try (var last = new JointNode(server, 1)) {
+      last.create(A);
+      last.map(A, "good");
+      last.map(A, "vol");
+      var _ = last.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      array = last.arrays.find("vol").uuid();
+      last.targets.leave();
+      last.store.removeLun(array);
+    }
+    try (var one = new JointNode(server, 2);
+        var two = new JointNode(server, 3)) {
+      until(one.joint::isReady); // which waits for no operator
+      assertThat(state(one)).isEqualTo("good served, vol lost");
+      assertThat(state(two)).isEqualTo("good served, vol lost");
+      Nexus session = one.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
+      until(() -> outcome(session, 0, READY).equals("GOOD"));
+      assertThat(outcome(session, 1, READY)).as("unavailable").isEqualTo("2/040c");
+      assertThat(outcome(session, 1, WRITE)).isEqualTo("2/040c");
+      assertThatThrownBy(() -> reset(unit(one, "vol"))).isInstanceOf(Refusal.class);
+      one.follow();
+      assertThatThrownBy(() -> one.targets.operations().ofHeads().prefer("vol", "n3"))
+          .hasMessageContaining("lost");
+      assertThat(hasRecord(one, array)).as("nobody has accepted it").isFalse();
+
+      assertThat(two.targets.operations().renew("vol"))
+          .isEqualTo("vol is served again, with nothing reserved");
+
+      until(() -> state(one).equals("good served, vol served"));
+      until(() -> {
+        look(one);
+        look(two);
+        one.follow();
+        return outcome(session, 1, READY).equals("GOOD");
+      });
+      reset(unit(one, "vol"));
+      reset(unit(two, "vol"));
+    }
+  }
+
+  @Test
+  void aLunIsRefusedOnceItsRecordIsRemovedAsTheHeadDiesThatAloneKnewIt() throws Exception {
+    try (var node = new JointNode(server, 1);
+        var other = new JointNode(server, 2)) {
+      node.create(A);
+      node.map(A, "vol");
+      var _ = node.targets.operations().change(new TargetChange.Allow(A, TargetChange.ANY));
+      other.follow();
+      Nexus session = other.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
+      until(() -> outcome(session, 0, WRITE).equals("GOOD"));
+
+      unit(node, "vol").listen((_, _) -> node.member.close()); // the record is written by then
+      assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(Refusal.class);
+      other.store.removeLun(node.arrays.find("vol").uuid());
+      until(() -> unit(other, "vol").isLost());
+      assertThat(outcome(session, 0, WRITE)).as("at once").isEqualTo("2/040c");
+
+      assertThat(other.targets.operations().renew("vol")).contains("served again");
+      until(() -> {
+        look(other);
+        return outcome(session, 0, WRITE).equals("GOOD");
+      });
+    }
+  }
+}

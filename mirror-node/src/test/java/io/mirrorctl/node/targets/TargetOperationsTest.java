@@ -1,0 +1,181 @@
+package io.mirrorctl.node.targets;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.scsi.Nexus;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Test;
+
+/** Commands of an operator, with initiators connected and disks that fail. */
+class TargetOperationsTest extends OneNode {
+
+  private static TargetChange.Map atomic() {
+    return new TargetChange.Map(
+        DISKS,
+        "vol",
+        OptionalInt.empty(),
+        Optional.empty(),
+        false,
+        false,
+        OptionalInt.empty(),
+        false,
+        true,
+        false);
+  }
+
+  @Test
+  void othersCanWriteAgainThoughTheEndOfTheArrayCannotBeGivenBack() throws IOException {
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(atomic());
+      arrays.endFails = true;
+      assertThatThrownBy(() -> targets.operations().change(new TargetChange.Unmap(DISKS, 0)))
+          .hasMessageContaining("cannot be written");
+      assertThat(arrays.claimed).isEmpty();
+    }
+  }
+
+  @Test
+  void anArrayWhoseRecordCannotBeWrittenKeepsItsSize() throws IOException {
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      Path inTheWay = directory.resolve("targets").resolve(ARRAY + ".lun").resolve("directory");
+      Files.createDirectories(inTheWay);
+      assertThatThrownBy(() -> targets.operations().change(atomic()))
+          .isInstanceOf(IOException.class);
+      assertThat(arrays.atomic).isEmpty();
+      assertThat(arrays.claimed).isEmpty();
+    }
+  }
+
+  @Test
+  void anArrayHasAtomicWritesAsLongAsItIsSuchALun() throws IOException {
+    Path file = directory.resolve("targets").resolve(DISKS + ".target");
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(atomic());
+      assertThat(arrays.atomic).containsExactly(ARRAY);
+      assertThat(Files.readString(file)).contains("\"atomic\":true");
+    }
+    try (NodeTargets targets = open()) {
+      assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isTrue();
+      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      assertThat(arrays.atomic).isEmpty();
+
+      targets.operations().change(map());
+      assertThat(Files.readString(file))
+          .doesNotContain("atomic"); // as it was before there were any
+    }
+    try (NodeTargets targets = open()) {
+      assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isFalse();
+    }
+  }
+
+  @Test
+  void whoIsDeniedLosesItsSessionsAndNobodyElseDoes() throws Exception {
+    var ended = new AtomicInteger();
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(allow(HOST));
+      targets.operations().change(allow(HOST + "2"));
+      var first = new AtomicReference<Nexus>();
+      first.set(
+          connect(
+              targets,
+              HOST,
+              () -> {
+                ended.incrementAndGet();
+                Thread.ofVirtual().start(() -> first.get().close());
+              }));
+      Nexus _ = connect(targets, HOST + "2", () -> ended.addAndGet(100));
+      assertThat(targets.known().list().getFirst().sessions()).hasSize(2);
+
+      targets.operations().change(new TargetChange.Deny(DISKS, HOST));
+      assertThat(ended).hasValue(1);
+      assertThat(targets.known().list().getFirst().sessions())
+          .as("over when the change is answered")
+          .singleElement()
+          .returns(HOST + "2", TargetStatus.Session::initiator);
+      assertThatThrownBy(() -> connect(targets, HOST, () -> {}))
+          .isInstanceOf(Targets.Unavailable.class);
+    }
+  }
+
+  @Test
+  void aTargetInUseIsNotDeleted() throws Exception {
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      targets.operations().change(allow(HOST));
+      Nexus nexus = connect(targets, HOST, () -> {});
+      KnownTargets.Use use = targets.known().use(ARRAY).orElseThrow();
+      assertThat(use).hasToString("LUN 0 of " + DISKS);
+      assertThat(use.initiators()).containsExactly(HOST);
+      assertThatThrownBy(() -> targets.operations().change(new TargetChange.Delete(DISKS)))
+          .isInstanceOfSatisfying(
+              CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))
+          .hasMessageContaining(HOST);
+
+      nexus.close();
+      assertThat(arrays.claimed).containsExactly(ARRAY);
+      targets.operations().change(new TargetChange.Delete(DISKS));
+      assertThat(arrays.closed).containsExactly(ARRAY);
+      assertThat(arrays.claimed).isEmpty();
+      assertThat(targets.known().use(ARRAY)).isEmpty();
+    }
+  }
+
+  @Test
+  void oneDiskThatHangsKeepsOnlyItsOwnArrayFromOthers() throws IOException {
+    for (String stuck : List.of("a", "b", "c")) {
+      arrays.claimed.clear();
+      try (NodeTargets targets = open()) {
+        targets.operations().change(new TargetChange.Create(DISKS));
+        for (String array : List.of("a", "b", "c")) {
+          targets.operations().change(map(array));
+        }
+        arrays.stuck = Optional.of(stuck);
+        assertThatThrownBy(() -> targets.operations().change(new TargetChange.Delete(DISKS)))
+            .hasMessageContaining("a disk still has a request");
+        arrays.stuck = Optional.empty();
+        assertThat(targets.known().list()).isEmpty();
+        assertThat(arrays.claimed).containsExactly(arrays.find(stuck).uuid());
+      }
+    }
+  }
+
+  @Test
+  void aNumberDoesNotGoToAnotherArrayWhileAHostMayMeanTheOldOne() throws Exception {
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      targets.operations().change(allow(HOST));
+      Nexus host = connect(targets, HOST, () -> {});
+      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+
+      assertThat(targets.operations().change(map("other"))).contains("other is LUN 1");
+      targets.operations().change(new TargetChange.Unmap(DISKS, 1));
+      assertThatThrownBy(() -> targets.operations().change(map("other").at(0)))
+          .isInstanceOf(CommandException.class)
+          .hasMessageContaining(HOST)
+          .hasMessageContaining("leave --lun out");
+      host.close();
+      assertThat(targets.operations().change(map("other").at(0))).contains("other is LUN 0");
+    }
+    try (NodeTargets targets = open()) {
+      assertThat(targets.operations().change(map()))
+          .contains("vol is LUN 2"); // 0 is taken, and 1 was other
+    }
+  }
+}
