@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.DiskRequest.LateException;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLease;
@@ -192,11 +193,7 @@ final class ArrayData {
         int from = into.position();
         into.limit(from + (int) part.length());
         try {
-          if (!raced && readers.isElsewhere(set, part)) {
-            part.leg().member().readInTime(at, into);
-          } else {
-            part.leg().member().read(at, into);
-          }
+          part.leg().member().read(at, into, !raced && readers.isElsewhere(set, part));
           raced = !raced && isRaced(set, part, failedBefore);
           if (raced) {
             into.position(from).limit(end);
@@ -315,7 +312,7 @@ final class ArrayData {
         from.remaining(),
         durability,
         checksums.writing(offset, from),
-        new WriteToMember(offset, from, durable));
+        new Legs.Write(offset, from, durable));
   }
 
   /**
@@ -332,7 +329,7 @@ final class ArrayData {
         insideArray(offset, from.remaining(), wholeBytes()),
         durable ? MemberWrite.Durable.ITSELF : MemberWrite.Durable.NOTHING,
         checksums.writing(offset, from),
-        new WriteToMember(offset, from, durable));
+        new Legs.Write(offset, from, durable));
   }
 
   /** Writes zeroes from the first offset up to the other, in blocks of any member. */

@@ -1,7 +1,6 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.util.List;
@@ -32,7 +31,7 @@ public record ArrayIdentity(
   /** Reads it from the members at hand, as an assembly of them would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
-    return Assembly.read("", devices, looking, ClusterPort.singleNode(), Env.system().ticker())
+    return Assembly.read("", devices, looking, ClusterPort.singleNode(), DiskWatch.withoutLimit())
         .identity();
   }
 
@@ -49,6 +48,6 @@ public record ArrayIdentity(
             devices,
             ArrayOptions.DEFAULT.withReadOnly(true),
             ClusterPort.singleNode(),
-            Env.system().ticker());
+            DiskWatch.withoutLimit());
   }
 }

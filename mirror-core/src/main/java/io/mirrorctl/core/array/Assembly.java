@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -82,7 +81,7 @@ final class Assembly {
       List<? extends BlockDevice> devices,
       ArrayOptions options,
       ClusterPort port,
-      Ticker ticker)
+      DiskWatch watch)
       throws IOException {
     // what other nodes write to all members must not be missed by this one
     boolean alone = port.otherSlots().isEmpty();
@@ -122,7 +121,7 @@ final class Assembly {
         traces,
         !plan.equals(told),
         kind,
-        members(plan, ticker),
+        members(plan, watch),
         header != null ? header : newHeader(plan, kind),
         ours,
         lost,
@@ -212,12 +211,12 @@ final class Assembly {
         && own.dataOffset() == freshest.dataOffset();
   }
 
-  private static MemberSet members(AssemblyPlan plan, Ticker ticker) throws ArrayException {
+  private static MemberSet members(AssemblyPlan plan, DiskWatch watch) throws ArrayException {
     Superblock freshest = plan.freshest();
     ImmutableList.Builder<Leg> legs = ImmutableList.builder();
     for (AssemblyPlan.Placed place : plan.placed()) {
       Candidate candidate = place.candidate();
-      Member member = Member.of(candidate, ticker);
+      Member member = Member.of(candidate, watch);
       if (isUntold(candidate, freshest)) {
         member.superblock(
             candidate.superblock().toBuilder()

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.array;
 
+import static io.mirrorctl.core.array.IoTask.uninterruptibly;
+
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.DeviceException;
@@ -8,7 +10,6 @@ import io.mirrorctl.core.block.UnfinishedWriteException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.RedoArea;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
 import java.util.Optional;
@@ -131,10 +132,10 @@ final class AtomicWrites {
       throws IOException {
     boolean kept = false;
     try {
-      toItsEnd(() -> place.put(block, start, env.wallClock().millis()));
+      uninterruptibly(() -> place.put(block, start, env.wallClock().millis()));
       kept = true;
       ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
-      toItsEnd(() -> data.goOnWriting(start, written));
+      uninterruptibly(() -> data.goOnWriting(start, written));
     } catch (IOException e) {
       if (kept) {
         takeBack(start, old);
@@ -145,37 +146,10 @@ final class AtomicWrites {
     forget(place);
   }
 
-  private interface Step {
-    void run() throws IOException;
-  }
-
-  /** Interrupts wait until it is done. */
-  private static void toItsEnd(Step step) throws IOException {
-    boolean interrupted = Thread.interrupted();
-    boolean done = false;
-    try {
-      while (!done) {
-        try {
-          step.run();
-          done = true;
-        } catch (InterruptedIOException e) {
-          if (!Thread.interrupted()) {
-            throw e;
-          }
-          interrupted = true;
-        }
-      }
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
-    }
-  }
-
   /** No in-sync member could write all of it: what is there of it goes again. */
   private void takeBack(long start, ByteBuffer old) throws IOException {
     try {
-      toItsEnd(() -> data.goOnWriting(start, old));
+      uninterruptibly(() -> data.goOnWriting(start, old));
     } catch (IOException e) {
       int half = (int) data.alignDown(old.limit() / 2);
       if (half > 0) {
@@ -191,7 +165,7 @@ final class AtomicWrites {
   private boolean isThere(long start, ByteBuffer old) throws IOException {
     ByteBuffer now = buffers.acquire(old.limit());
     try {
-      toItsEnd(() -> data.read(start, now.clear().limit(old.limit()), true));
+      uninterruptibly(() -> data.read(start, now.clear().limit(old.limit()), true));
       return now.flip().equals(old);
     } catch (IOException e) {
       return false;
@@ -203,7 +177,7 @@ final class AtomicWrites {
   /** From now on nobody does it again; if that cannot be made sure, nobody may write there. */
   private void forget(RedoPlace place) throws IOException {
     try {
-      toItsEnd(place::clear);
+      uninterruptibly(place::clear);
     } catch (IOException e) {
       if (array.isShared()) {
         halt("an atomic write has ended, and no disk takes note of that", e);
@@ -214,7 +188,7 @@ final class AtomicWrites {
           array.name(),
           e.getMessage());
       try {
-        toItsEnd(() -> redo.keep(false));
+        uninterruptibly(() -> redo.keep(false));
       } catch (IOException also) {
         halt("an atomic write has ended, and no disk takes note of that", also);
       }

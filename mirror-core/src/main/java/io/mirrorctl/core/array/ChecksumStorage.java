@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
+import io.mirrorctl.core.array.DiskRequest.LateException;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -291,21 +292,15 @@ final class ChecksumStorage {
     try {
       for (Leg leg : parts.members().current().inSync()) {
         Member member = leg.member();
-        boolean isSlow = member.isWriteMostly() || member.isLagging();
+        boolean isSlow = member.isWriteMostly() || member.device().isLagging();
         if (!parts.members().isCondemned(member) && !(quickly && isSlow)) {
           images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
         }
       }
+      boolean inTime = quickly && images.size() > 1;
       return Legs.run(
           List.copyOf(images.keySet()),
-          leg -> {
-            Member member = leg.member();
-            if (quickly && images.size() > 1) {
-              member.readInTime(place.apply(member), images.get(leg).duplicate());
-            } else {
-              member.read(place.apply(member), images.get(leg).duplicate());
-            }
-          },
+          leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
           parts.env().io());
     } finally {
       parts.gate().exit();

@@ -75,7 +75,7 @@ final class Condemned {
   void giveUp() {
     verdicts.forEach((member, verdict) -> {
       if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
-        member.giveUp(cause);
+        member.device().giveUp(cause);
       }
     });
   }

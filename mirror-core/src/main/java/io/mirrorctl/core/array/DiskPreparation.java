@@ -96,7 +96,7 @@ final class DiskPreparation {
             .bblogSize(logged ? like.bblogSize() : 0)
             .bblogOffset(logged ? like.bblogOffset() : 0)
             .build();
-    Member member = new Member(device, own, new BadBlocks(BadBlockLog.EMPTY), env.ticker());
+    Member member = new Member(array.watch().guard(device), own, BadBlockLog.EMPTY);
     array.expected().add(device, member.uuid());
     if (array.isShared()) { // every node writes its slot when it begins to receive
       return IncomingDisk.show(member, isAnnouncement(device));
@@ -244,7 +244,7 @@ final class DiskPreparation {
    */
   Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
     checkRoom(candidate.device(), candidate.superblock().dataOffset());
-    Member found = Member.of(candidate, env.ticker());
+    Member found = Member.of(candidate, array.watch());
     array.expected().add(found);
     MemberSet set = array.memberSet();
     placeBitmap(found, set);

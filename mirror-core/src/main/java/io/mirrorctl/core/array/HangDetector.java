@@ -45,21 +45,11 @@ final class HangDetector {
 
     /**
      * @param change a write of any kind, or a flush; else a read
-     */
-    Sent(boolean change) {
-      this(change, Long.MAX_VALUE);
-    }
-
-    /**
      * @param late after this time the waiter has an alternative
      */
     Sent(boolean change, long late) {
       this.change = change;
       this.late = late;
-    }
-
-    boolean isChange() {
-      return change;
     }
   }
 

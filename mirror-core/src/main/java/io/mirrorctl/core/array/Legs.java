@@ -1,23 +1,26 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.Submissions;
-import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Runs one operation on several members in parallel and reports which failed. An interrupt of the
@@ -31,22 +34,64 @@ final class Legs {
   /** An operation on one member; may be asked again if it was interrupted before it began. */
   @FunctionalInterface
   interface LegOperation {
+    /** Does it on the calling thread, in as many steps as it takes. */
     void on(Leg leg) throws IOException;
 
+    /** The same as one request, for which no thread has to wait; null if it takes steps. */
+    default @Nullable DiskRequest request(Member member) {
+      return null;
+    }
+  }
+
+  /** Writes the same to each member. */
+  record Write(long offset, SentBytes bytes, Set<WriteOption> options) implements LegOperation {
     /**
-     * Begins it with the next {@link Batch#submit}, if nothing has to be waited for. If it throws,
-     * nothing of it is in the batch.
-     *
-     * @param end called with {@link Transfer.Outcome#DONE} or a failure
-     * @return whether it will begin
+     * @param offset bytes of the array
+     * @param from its position stays
      */
-    default boolean start(Leg leg, Batch batch, Consumer<Transfer.Outcome> end) {
-      return false;
+    Write(long offset, ByteBuffer from, boolean durable) {
+      this(
+          offset,
+          new SentBytes(from, AlignedBuffers.shared()),
+          durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+    }
+
+    @Override
+    public void on(Leg leg) throws IOException {
+      leg.member().write(offset, bytes.callers(), options);
+    }
+
+    @Override
+    public @Nullable DiskRequest request(Member member) {
+      return member.logsBadBlocks() || !member.takesWhole(offset, bytes.length())
+          ? null
+          : member.writing(offset, bytes, options);
+    }
+  }
+
+  /** Makes durable what each member has answered. */
+  record Flush() implements LegOperation {
+    @Override
+    public void on(Leg leg) throws IOException {
+      leg.member().flush();
+    }
+
+    @Override
+    public DiskRequest request(Member member) {
+      return member.device().flushing();
     }
   }
 
   /** A member that could not do it. */
   record Failure(Leg leg, IOException cause) {
+    /** Also a bug or a lack of memory counts as an error of the member. */
+    static Failure of(Leg leg, Throwable thrown) {
+      return new Failure(
+          leg,
+          thrown instanceof IOException e
+              ? e
+              : new DeviceException(IoFailure.OTHER, leg.member() + ": " + thrown, thrown));
+    }
 
     /** Whether the member is there, and may have lost what it answered before it was flushed. */
     boolean isLossOnly() {
@@ -55,8 +100,8 @@ final class Legs {
   }
 
   /**
-   * Members that can begin without a thread do so together; of the others the calling thread serves
-   * the first itself. Once begun, the operation runs to its end on every member.
+   * Submits the operation to all members, and waits. Of those on which it takes steps, the calling
+   * thread serves the first itself. Once begun, the operation runs to its end on every member.
    */
   static List<Failure> run(List<Leg> legs, LegOperation operation, Executor io) {
     if (legs.isEmpty()) {
@@ -64,73 +109,59 @@ final class Legs {
     }
     var over = new CountDownLatch(1);
     var ends = new Ends(legs.size(), _ -> over.countDown());
-    Optional<Batch> batch = Submissions.ofThread();
-    List<Leg> others = legs;
-    if (batch.isPresent()) {
-      others = begin(legs, operation, batch.get(), ends);
-      if (others.isEmpty()) {
-        batch.get().submitAndTell();
-      } else {
-        batch.get().submit();
+    Batch batch = Submissions.ofThread().orElse(null);
+    List<Leg> bySteps = submit(legs, operation, batch, true, ends);
+    if (!bySteps.isEmpty()) {
+      if (batch != null) {
+        batch.submit();
       }
-    }
-    if (!others.isEmpty()) {
-      for (Leg leg : others.subList(1, others.size())) {
+      for (Leg leg : bySteps.subList(1, bySteps.size())) {
         Env.runOrHere(io, () -> ends.ended(attempt(leg, operation)));
       }
-      ends.ended(attempt(others.getFirst(), operation));
+      ends.ended(attempt(bySteps.getFirst(), operation));
+    } else if (batch != null) {
+      batch.submitAndTell();
     }
     Uninterruptibles.awaitUninterruptibly(over);
     return ends.failures;
   }
 
   /**
-   * The same without waiting: members begin with the next {@link Batch#submit}, or by a thread if
-   * they cannot.
+   * The same without waiting: all members begin with the next {@link Batch#submit}.
    *
+   * @param legs one at least
    * @param ended called with the failures, on a thread that must not block
-   * @return false if no member can begin without a thread; nothing has happened then
    */
-  static boolean start(
+  static void start(
       List<Leg> legs, LegOperation operation, Batch batch, Env env, Consumer<List<Failure>> ended) {
     var ends = new Ends(legs.size(), ended);
-    List<Leg> others = begin(legs, operation, batch, ends);
-    if (others.size() == legs.size()) {
-      return false;
+    for (Leg leg : submit(legs, operation, batch, false, ends)) {
+      batch.onSubmit(() -> env.ioWhenPossible(() -> ends.ended(attempt(leg, operation))));
     }
-    for (Leg leg : others) {
-      env.ioWhenPossible(() -> ends.ended(attempt(leg, operation)));
-    }
-    return true;
   }
 
-  /** Returns those that have not begun. */
-  private static List<Leg> begin(List<Leg> legs, LegOperation operation, Batch batch, Ends ends) {
-    List<Leg> others = new ArrayList<>(0);
+  /** Returns the members on which the operation takes steps: it has not begun there. */
+  private static List<Leg> submit(
+      List<Leg> legs, LegOperation operation, @Nullable Batch batch, boolean waits, Ends ends) {
+    List<Leg> bySteps = new ArrayList<>(0);
     for (Leg leg : legs) {
-      boolean begun = false;
       try {
-        begun = operation.start(leg, batch, outcome -> ends.ended(failure(leg, outcome)));
+        DiskRequest request = operation.request(leg.member());
+        if (request != null) {
+          request.submit(batch, waits, thrown -> ends.ended(failure(leg, thrown)));
+          continue;
+        }
       } catch (RuntimeException | Error e) {
         // no memory, say; what others have begun must not stay in the batch, to go out much later
         LOG.log(Level.WARNING, "{0} is served by a thread: {1}", leg.member(), e);
       }
-      if (!begun) {
-        others.add(leg);
-      }
+      bySteps.add(leg);
     }
-    return others;
+    return bySteps;
   }
 
-  private static Optional<Failure> failure(Leg leg, Transfer.Outcome outcome) {
-    if (outcome.equals(Transfer.Outcome.DONE)) {
-      return Optional.empty();
-    }
-    DeviceException cause =
-        outcome instanceof Transfer.Failed(DeviceException why)
-            ? why
-            : new DeviceException(IoFailure.OTHER, leg.member() + ": no result");
-    return Optional.of(new Failure(leg, cause));
+  private static Optional<Failure> failure(Leg leg, @Nullable Throwable thrown) {
+    return thrown == null ? Optional.empty() : Optional.of(Failure.of(leg, thrown));
   }
 
   /** Gathers how an operation ends on several members. */
@@ -157,28 +188,11 @@ final class Legs {
 
   /** Runs an operation on one member, on the calling thread; empty if it was done. */
   static Optional<Failure> attempt(Leg leg, LegOperation operation) {
-    boolean interrupted = Thread.interrupted();
     try {
-      while (true) {
-        try {
-          operation.on(leg);
-          return Optional.empty();
-        } catch (InterruptedIOException e) {
-          if (!Thread.interrupted()) {
-            return Optional.of(new Failure(leg, e));
-          }
-          interrupted = true;
-        }
-      }
-    } catch (IOException e) {
-      return Optional.of(new Failure(leg, e));
-    } catch (RuntimeException | Error e) {
-      return Optional.of(
-          new Failure(leg, new DeviceException(IoFailure.OTHER, leg.member() + ": " + e, e)));
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
+      IoTask.uninterruptibly(() -> operation.on(leg));
+      return Optional.empty();
+    } catch (IOException | RuntimeException | Error e) {
+      return Optional.of(Failure.of(leg, e));
     }
   }
 

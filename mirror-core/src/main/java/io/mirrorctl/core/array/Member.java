@@ -1,15 +1,13 @@
 package io.mirrorctl.core.array;
 
-import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.DiskRequest.LateException;
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.Transfer;
-import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockPlaces;
@@ -24,7 +22,6 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -37,9 +34,8 @@ final class Member {
   /** What is not of whole sectors is read so much at a time. */
   private static final long AROUND_BYTES = 1 << 20;
 
-  private final BlockDevice device;
+  private final MemberDevice device;
   private final BadBlocks badBlocks;
-  private final Ticker ticker;
   private final AtomicInteger readErrors = new AtomicInteger();
   private final AtomicInteger correctedReads = new AtomicInteger();
 
@@ -61,20 +57,19 @@ final class Member {
   /** What was sent last to be its superblock: it may have that also if the write failed. */
   private volatile Superblock sent;
 
-  Member(BlockDevice device, Superblock superblock, BadBlocks badBlocks, Ticker ticker) {
+  Member(MemberDevice device, Superblock superblock, BadBlockLog bad) {
     this.device = device;
     this.superblock = superblock;
     this.sent = superblock;
-    this.badBlocks = badBlocks;
-    this.ticker = ticker;
+    this.badBlocks = new BadBlocks(bad);
   }
 
   /** The member that a disk's superblock describes. */
-  static Member of(Candidate candidate, Ticker ticker) throws ArrayException {
+  static Member of(Candidate candidate, DiskWatch watch) throws ArrayException {
     Superblock own = candidate.superblock();
     // no node went on by a change that had not come to its end
     Superblock stayed = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
-    return new Member(candidate.device(), stayed, new BadBlocks(candidate.badBlocks()), ticker);
+    return new Member(watch.guard(candidate.device()), stayed, candidate.badBlocks());
   }
 
   /** The path or URL under which this node knows the disk. */
@@ -82,15 +77,8 @@ final class Member {
     return device.name();
   }
 
-  BlockDevice device() {
+  MemberDevice device() {
     return device;
-  }
-
-  /** The array does not rely any more on what the device answered and may have lost. */
-  void acknowledgeLoss() {
-    if (device instanceof VolatileDevice lossy) {
-      lossy.acknowledgeLoss();
-    }
   }
 
   UUID uuid() {
@@ -101,13 +89,8 @@ final class Member {
     return superblock.devNumber();
   }
 
-  /** Writes of bitmap pages. */
-  interface PageWrites {
-    void run() throws IOException;
-  }
-
-  /** Runs them when no others are under way. */
-  void exclusively(PageWrites writes) throws IOException {
+  /** Runs writes of bitmap pages when no others are under way. */
+  void exclusively(IoTask writes) throws IOException {
     pages.lock();
     try {
       if (closed) {
@@ -119,84 +102,10 @@ final class Member {
     }
   }
 
-  /**
-   * No request waits for the disk any more, and none is sent to it. What it still writes may take
-   * effect, until it is {@linkplain #takeBack taken back}.
-   */
-  void giveUp(String cause) {
-    if (device instanceof MemberDevice own) {
-      own.giveUp(cause);
-    }
-  }
-
-  /** It is about to be failed: as soon as its disk keeps a request waiting it is given up. */
-  void dismiss(String cause) {
-    if (device instanceof MemberDevice own) {
-      own.dismiss(cause);
-    }
-  }
-
-  /** It is not failed after all. */
-  void keep() {
-    if (device instanceof MemberDevice own) {
-      own.dismiss(null);
-    }
-  }
-
-  /** Whether its disk keeps somebody waiting and answers nothing. */
-  boolean isSilent() {
-    return device instanceof MemberDevice own && own.isSilent();
-  }
-
-  /** What keeps it from coming back: something that was sent to it may still change it. */
-  Optional<ArrayException> stillOut() {
-    return device instanceof MemberDevice own && own.isOut()
-        ? Optional.of(own.stillOut())
-        : Optional.empty();
-  }
-
-  /** Whether its disk has not answered everything that was sent to it. */
-  boolean owesAnswers() {
-    return device instanceof MemberDevice own && own.owesAnswers();
-  }
-
   /** Why another node may have failed it, as far as this one knows. */
   MemberState failedElsewhere() {
     return new MemberState.Faulty(
         device.trouble().orElse("failed on another node; mirrorctl detail says why there"));
-  }
-
-  /** Whether its disk has answered everything, or does in some seconds, and is connected. */
-  boolean hasAnswered() {
-    return device instanceof MemberDevice own && own.hasAnswered();
-  }
-
-  /** Whether nothing speaks against a request to its disk. */
-  boolean isAnswering() {
-    return !(device instanceof MemberDevice own)
-        || (!own.isGivenUp() && !own.isSilent() && own.isConnected());
-  }
-
-  /** It is out for all nodes: none has to wait for what was sent to it. */
-  void leaveBehind() {
-    if (device instanceof MemberDevice own) {
-      own.leaveBehind();
-    }
-  }
-
-  boolean isGivenUp() {
-    return device instanceof MemberDevice own && own.isGivenUp();
-  }
-
-  /**
-   * It may be used again.
-   *
-   * @throws ArrayException if something that was sent to it before may still reach it
-   */
-  void takeBack() throws IOException {
-    if (device instanceof MemberDevice own) {
-      own.takeBack();
-    }
   }
 
   /** Closes the device, when no bitmap page is on its way; does not wait if it was given up. */
@@ -277,38 +186,31 @@ final class Member {
 
   /** In as many requests as the device's longest needs. */
   void read(long offset, ByteBuffer into) throws IOException {
-    read(offset, into, device::read);
+    read(offset, into, false);
   }
 
   /**
-   * The same for a caller that can read another member.
+   * The same.
    *
-   * @throws LateException if it takes longer than usual
+   * @param inTime whether the caller can read another member
+   * @throws LateException if it can, and this read takes longer than usual
    */
-  void readInTime(long offset, ByteBuffer into) throws IOException {
-    read(offset, into, device instanceof MemberDevice own ? own::readInTime : device::read);
-  }
-
-  private interface Read {
-    void run(long place, ByteBuffer into) throws IOException;
-  }
-
-  private void read(long offset, ByteBuffer into, Read read) throws IOException {
+  void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     int sector = device.blockSizes().minimum();
     if (((place(offset) | into.remaining()) & (sector - 1)) != 0) {
-      readAround(place(offset), into, sector, read);
+      readAround(place(offset), into, sector, inTime);
       return;
     }
     int end = into.limit();
     int longest = device.blockSizes().maximum();
     for (long at = place(offset); into.position() < end; at += longest) {
-      read.run(at, into.limit(Math.min(end, into.position() + longest)));
+      device.read(at, into.limit(Math.min(end, into.position() + longest)), inTime);
     }
     into.limit(end);
   }
 
   /** For callers that cut a request to whole sectors before a member with larger ones came in. */
-  private static void readAround(long start, ByteBuffer into, int sector, Read read)
+  private void readAround(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
     ArrayData.inPieces(
         start,
@@ -319,17 +221,12 @@ final class Member {
           int whole = (int) (skip + length + sector - 1) & -sector;
           ByteBuffer around = AlignedBuffers.shared().acquire(whole);
           try {
-            read.run(at - skip, around);
+            device.read(at - skip, around, inTime);
             into.put(around.flip().position(skip).limit(skip + (int) length));
           } finally {
             AlignedBuffers.shared().release(around);
           }
         });
-  }
-
-  /** Whether a read of it takes very long just now. */
-  boolean isLagging() {
-    return device instanceof MemberDevice own && own.isLagging();
   }
 
   /** Throws {@link BadSectors} if all but those was written. */
@@ -345,49 +242,26 @@ final class Member {
     from.position(from.limit());
   }
 
-  /**
-   * Begins a write with the next {@link Batch#submit}.
-   *
-   * @param end called with {@link Transfer.Outcome#DONE} or a failure
-   * @return false if it has to be done by {@link #write}
-   */
-  boolean startWrite(
-      Batch batch, long offset, SentBytes bytes, boolean durable, Consumer<Transfer.Outcome> end) {
-    if (logsBadBlocks()) {
-      return false;
-    }
+  /** Whether one request to its disk can read or write all of this. */
+  boolean takesWhole(long offset, int length) {
+    BlockSizes sizes = device.blockSizes();
+    return length > 0
+        && length <= sizes.maximum()
+        && ((place(offset) | length) & (sizes.minimum() - 1)) == 0;
+  }
+
+  /** {@link #write} as a request, of what it {@link #takesWhole}; unless it logs bad blocks. */
+  DiskRequest writing(long offset, SentBytes bytes, Set<WriteOption> options) {
     SectorRange range = onDevice(offset, bytes.length());
-    Transfer write =
-        Transfer.write(
-            durable,
-            outcome -> {
-              if (outcome.equals(Transfer.Outcome.DONE)) {
-                badBlocks.written(range);
-              }
-              end.accept(outcome);
-            });
-    return device instanceof MemberDevice own
-        ? own.startWrite(batch, place(offset), bytes, write)
-        : device.start(batch, place(offset), bytes.callers(), write);
+    return device.writing(place(offset), bytes, options, () -> badBlocks.written(range));
   }
 
-  /**
-   * Begins a read with the next {@link Batch#submit}.
-   *
-   * @param inTime whether the caller can read another member: then the read ends as {@link
-   *     Transfer.Outcome#UNFINISHED} if it takes longer than usual
-   * @return false if it has to be done by {@link #read}
-   */
-  boolean startRead(
-      Batch batch, long offset, ByteBuffer into, boolean inTime, Consumer<Transfer.Outcome> end) {
-    Transfer transfer = Transfer.read(end);
-    if (inTime && device instanceof MemberDevice own) {
-      return own.startInTime(batch, place(offset), into, transfer);
-    }
-    return device.start(batch, place(offset), into, transfer);
+  /** {@link #read(long, ByteBuffer, boolean)} as a request, of what it {@link #takesWhole}. */
+  DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
+    return device.reading(place(offset), into, inTime);
   }
 
-  /** The same also where its blocks are bad. */
+  /** Writes also where its blocks are bad. */
   void overwrite(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int end = from.limit();
     int longest = device.blockSizes().maximum();
@@ -419,7 +293,7 @@ final class Member {
   private void change(long offset, long length, PartialWrite.Change change) throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     if (logsBadBlocks()) {
-      PartialWrite.run(this, range, change, ticker);
+      PartialWrite.run(this, range, change, device.env().ticker());
     } else {
       change.on(range);
       badBlocks.written(onDevice(offset, length));
@@ -554,16 +428,6 @@ final class Member {
     }
   }
 
-  /**
-   * Begins a flush with the next {@link Batch#submit}.
-   *
-   * @param end called with {@link Transfer.Outcome#DONE} or a failure
-   * @return false if it has to be done by {@link #flush}
-   */
-  boolean startFlush(Batch batch, Consumer<Transfer.Outcome> end) {
-    return device.startFlush(batch, Transfer.flush(end));
-  }
-
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     return device.extents(place(offset), length);
   }
@@ -583,5 +447,17 @@ final class Member {
   @Override
   public String toString() {
     return disk();
+  }
+
+  /**
+   * A member could not be flushed: whatever it was flushed for, what it answered before may never
+   * become durable, and its next flush may not say so.
+   */
+  static final class FailedFlush extends DeviceException {
+    private static final long serialVersionUID = 1L;
+
+    FailedFlush(DeviceException cause) {
+      super(cause.failure(), cause.getMessage(), cause);
+    }
   }
 }

@@ -518,7 +518,7 @@ final class MemberChanges {
   List<Legs.Failure> use(MemberSet next) {
     lock.lock();
     try {
-      if (next.inSync().stream().allMatch(leg -> leg.member().isGivenUp())) {
+      if (next.inSync().stream().allMatch(leg -> leg.member().device().isGivenUp())) {
         var silent = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
         return next.inSync().stream().map(leg -> new Legs.Failure(leg, silent)).toList();
       }
@@ -589,7 +589,7 @@ final class MemberChanges {
   }
 
   private Optional<Member> back(int number) {
-    return locked(() -> condemned.silent(number)).filter(Member::hasAnswered);
+    return locked(() -> condemned.silent(number)).filter(member -> member.device().hasAnswered());
   }
 
   /** These members failed for all nodes. Those that {@linkplain #isBack are back} are reported. */

@@ -199,7 +199,7 @@ final class MemberProof {
       Member member = leg.member();
       if (member != judged
           && !members.isCondemned(member)
-          && member.isAnswering()
+          && member.device().isAnswering()
           && member.device().blockSizes().minimum() <= BitmapPage.BYTES) {
         try {
           for (int of = 0; of < least.length; of++) {
@@ -219,7 +219,7 @@ final class MemberProof {
   }
 
   private static Read inTime(Member member) {
-    return member.device() instanceof MemberDevice own ? own::readInTime : member.device()::read;
+    return (offset, into) -> member.device().read(offset, into, true);
   }
 
   private static Trace readTrace(Read read, Superblock of, BitmapGeometry geometry, int slot)

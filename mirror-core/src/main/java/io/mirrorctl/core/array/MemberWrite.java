@@ -151,11 +151,11 @@ final class MemberWrite {
     }
     boolean started = false;
     try {
-      List<Leg> targets = members.current().receiving();
-      started =
-          isPlain()
-              && Legs.start(
-                  targets, operation, batch, env, failures -> ended(targets, failures, then));
+      if (isPlain()) {
+        List<Leg> targets = members.current().receiving();
+        Legs.start(targets, operation, batch, env, failures -> ended(targets, failures, then));
+        started = true;
+      }
     } finally {
       if (!started) {
         exit();

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.Member.FailedFlush;
 import io.mirrorctl.core.array.MemberWrite.Durable;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -59,7 +60,7 @@ final class MemberWrites {
     long restarted = restarts.get();
     long known = told;
     try {
-      write(NOWHERE, Durable.EVERYTHING, () -> {}, new FlushOfMember()).toAcknowledge();
+      write(NOWHERE, Durable.EVERYTHING, () -> {}, new Legs.Flush()).toAcknowledge();
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
@@ -107,7 +108,7 @@ final class MemberWrites {
 
   /** For the array itself: flushes every receiving member. */
   void flushReceivers() throws IOException {
-    toReceivers(Durable.EVERYTHING, new FlushOfMember());
+    toReceivers(Durable.EVERYTHING, new Legs.Flush());
   }
 
   /**
@@ -181,7 +182,7 @@ final class MemberWrites {
     if (restarted && !condemned) {
       toTell("the storage of the last in-sync member was restarted");
       afterLoss.run();
-      member.acknowledgeLoss();
+      member.device().acknowledgeLoss();
     }
     if (restarted && (hadAlone || !condemned)) {
       restarts.incrementAndGet();

@@ -71,7 +71,7 @@ public final class Members {
       return;
     }
     checkOthersAnswer(member);
-    member.dismiss(Failing.CAUSE);
+    member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
     array.watch().hurry(); // clients wait for the change, which asks the others again
     try {
@@ -80,7 +80,7 @@ public final class Members {
     } finally {
       array.watch().relax();
       if (!failed) {
-        member.keep();
+        member.device().dismiss(null);
       }
     }
   }
@@ -93,7 +93,8 @@ public final class Members {
             .filter(other -> other != failing)
             .toList();
     if (!others.isEmpty()
-        && (others.stream().allMatch(Member::isSilent) || !isAnyAnswering(others))) {
+        && (others.stream().allMatch(other -> other.device().isSilent())
+            || !isAnyAnswering(others))) {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not answer, and without %s no other disk has all data; if it is %s that is broken, mirrorctl fail %s %s"
@@ -202,7 +203,7 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
-    BlockDevice disk = array.guarded(device);
+    BlockDevice disk = array.watch().guard(device);
     Optional<Candidate> former = returns.formerMember(disk);
     if (former.isPresent() && !force) {
       reAdd(disk, patience);
@@ -254,7 +255,7 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
-    BlockDevice disk = array.guarded(device);
+    BlockDevice disk = array.watch().guard(device);
     asking(
         patience,
         () -> {
@@ -279,7 +280,7 @@ public final class Members {
     Leg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
     takeIn(
-        array.guarded(device),
+        array.watch().guard(device),
         force,
         patience,
         (set, member) ->
@@ -532,8 +533,8 @@ public final class Members {
     if (!leg.isFaulty()) {
       throw ArrayException.failed(disk + " is " + leg.state().word() + ", not faulty");
     }
-    leg.member().takeBack();
-    leg.member().acknowledgeLoss(); // what was not flushed before it failed has its bits
+    leg.member().device().takeBack();
+    leg.member().device().acknowledgeLoss(); // what was not flushed before it failed has its bits
     return leg;
   }
 

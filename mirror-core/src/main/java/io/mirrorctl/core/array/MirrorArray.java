@@ -68,7 +68,6 @@ public final class MirrorArray implements Closeable {
   private final RemovedDisks removedDisks = new RemovedDisks();
   private final ArrayNote note;
   private final Supplier<ArrayControl> control = Suppliers.memoize(this::makeControl);
-  private final Env env;
   private final Executor io;
   private final List<ArrayEvent.Listener> listeners = new CopyOnWriteArrayList<>();
   private final LargestSector unit;
@@ -84,7 +83,6 @@ public final class MirrorArray implements Closeable {
       Env env) {
     this.name = name;
     this.watch = watch;
-    this.env = env;
     this.options = cluster.isShared() ? options.withReadPolicy(ReadPolicy.CLUSTERED) : options;
     this.cluster = cluster;
     this.io = env.io();
@@ -199,11 +197,6 @@ public final class MirrorArray implements Closeable {
     return expected;
   }
 
-  /** A disk for the array to use, for which nobody has to wait. */
-  BlockDevice guarded(BlockDevice disk) {
-    return disk instanceof MemberDevice ? disk : new MemberDevice(disk, watch, env);
-  }
-
   /**
    * Refuses a disk that was a member before and that something could still reach that was sent to
    * it then.
@@ -220,7 +213,7 @@ public final class MirrorArray implements Closeable {
   Optional<Member> stillOut() {
     return Stream.concat(
             members.current().legs().stream().map(Leg::member), removedDisks.all().stream())
-        .filter(member -> member.stillOut().isPresent())
+        .filter(member -> member.device().stillOut().isPresent())
         .findFirst();
   }
 
@@ -237,10 +230,9 @@ public final class MirrorArray implements Closeable {
       Env env)
       throws IOException {
     var watch = new DiskWatch(options.diskTimeout(), cluster.isShared(), env);
-    List<MemberDevice> disks =
-        devices.stream().map(device -> new MemberDevice(device, watch, env)).toList();
+    List<MemberDevice> disks = devices.stream().map(watch::guard).toList();
     try {
-      Assembly assembly = Assembly.read(name, disks, options, cluster, env.ticker());
+      Assembly assembly = Assembly.read(name, disks, options, cluster, watch);
       MirrorArray array = new MirrorArray(name, assembly, options, cluster, watch, env);
       array.start(assembly);
       return array;
@@ -279,14 +271,14 @@ public final class MirrorArray implements Closeable {
   /** The disk is no member any more. */
   void letGo(Member member) throws IOException {
     removedDisks.add(member);
-    member.leaveBehind();
+    member.device().leaveBehind();
     member.close();
   }
 
   /** The same for a caller that cannot wait until the disk is closed. */
   void letGoLater(Member member) {
     removedDisks.add(member);
-    member.leaveBehind();
+    member.device().leaveBehind();
     io.execute(() -> close(member::close, member.disk()));
   }
 

@@ -46,7 +46,7 @@ final class ProposedChange {
    * @throws IOException if it is another disk, does not fit, or cannot be read; it is still the
    *     caller's then
    */
-  void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
+  void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit, DiskWatch watch)
       throws IOException {
     Candidate candidate = Candidate.read(disk);
     Superblock own = candidate.superblock();
@@ -61,7 +61,7 @@ final class ProposedChange {
     if (taken) {
       throw ArrayException.failed("number %d is another member's here".formatted(number));
     }
-    Member member = Member.of(candidate, env.ticker());
+    Member member = Member.of(candidate, watch);
     member.superblock(own.toBuilder().devNumber(number).build());
     List<Member> left = new ArrayList<>();
     synchronized (this) {

@@ -74,7 +74,7 @@ final class ReaderChoice {
     Predicate<Leg> usable = leg -> isUsable(leg, offset, length);
     Predicate<Leg> better =
         settled
-            ? leg -> !policy.asksWhatIsSettled() || !leg.member().isLagging()
+            ? leg -> !policy.asksWhatIsSettled() || !leg.member().device().isLagging()
             : leg -> leg.member().isGood(offset, length);
     long bytes = BadBlocks.PIECE_BYTES;
     long start = offset / bytes * bytes;
@@ -106,8 +106,8 @@ final class ReaderChoice {
         && isSettled(set, part.offset(), part.length())
         && set.inSync().stream()
             .filter(leg -> leg.member() != part.leg().member())
-            .anyMatch(
-                leg -> isUsable(leg, part.offset(), part.length()) && !leg.member().isLagging());
+            .anyMatch(leg ->
+                isUsable(leg, part.offset(), part.length()) && !leg.member().device().isLagging());
   }
 
   /**

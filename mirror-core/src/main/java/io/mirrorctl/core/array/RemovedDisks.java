@@ -28,7 +28,7 @@ final class RemovedDisks {
    */
   synchronized void check(BlockDevice disk, UUID uuid) throws ArrayException {
     for (Member member : List.copyOf(members)) {
-      Optional<ArrayException> out = member.stillOut();
+      Optional<ArrayException> out = member.device().stillOut();
       if (out.isEmpty()) {
         members.remove(member);
       } else if (member.disk().equals(disk.name()) || member.uuid().equals(uuid)) {

@@ -104,7 +104,7 @@ final class SetCommits {
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
-      commit.throwFailure();
+      IoTask.rethrow(commit.failure);
     }
     return members.current();
   }
@@ -271,16 +271,6 @@ final class SetCommits {
       return SetCommits.this.conclude();
     }
 
-    void throwFailure() throws IOException {
-      switch (failure) {
-        case null -> {}
-        case IOException io -> throw io;
-        case RuntimeException bug -> throw bug;
-        case Error error -> throw error;
-        default -> throw new IllegalStateException(failure);
-      }
-    }
-
     @Override
     public void resume() {
       members.resume();
@@ -408,7 +398,7 @@ final class SetCommits {
   ClusterPort.Committed rewrite() throws IOException {
     Commit commit = new Commit(set -> set, () -> false);
     ClusterPort.Committed committed = commit.commit();
-    commit.throwFailure();
+    IoTask.rethrow(commit.failure);
     return committed;
   }
 

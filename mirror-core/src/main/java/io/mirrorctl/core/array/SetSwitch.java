@@ -168,7 +168,7 @@ final class SetSwitch implements SetCommits.Durability {
       }
       case MemberState.InSync _ -> array.happened(new ArrayEvent.MemberInSync(disk));
       case MemberState.Faulty faulty -> {
-        leg.member().leaveBehind();
+        leg.member().device().leaveBehind();
         array.happened(new ArrayEvent.MemberFailed(disk, faulty.cause()));
       }
     }

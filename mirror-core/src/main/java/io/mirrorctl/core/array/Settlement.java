@@ -59,7 +59,8 @@ final class Settlement {
     Map<Member, Found> found = new LinkedHashMap<>();
     List<String> unread = new ArrayList<>();
     List<Legs.Failure> restarted = new ArrayList<>();
-    List<Leg> givenUp = set.legs().stream().filter(leg -> leg.member().isGivenUp()).toList();
+    List<Leg> givenUp =
+        set.legs().stream().filter(leg -> leg.member().device().isGivenUp()).toList();
     for (Leg leg : set.legs()) {
       if (!givenUp.contains(leg)) {
         read(leg, found, unread).ifPresent(restarted::add);
@@ -95,7 +96,7 @@ final class Settlement {
   /** For a member that this node gave up, on which the others count all the same. */
   private static Optional<Legs.Failure> readAgain(
       Leg leg, Map<Member, Found> found, List<String> unread) {
-    Optional<Legs.Failure> out = Legs.attempt(leg, one -> one.member().takeBack());
+    Optional<Legs.Failure> out = Legs.attempt(leg, one -> one.member().device().takeBack());
     if (out.isPresent()) {
       unread.add(out.get().cause().getMessage());
       return Optional.empty();
@@ -109,7 +110,7 @@ final class Settlement {
     Optional<Legs.Failure> failure = Legs.attempt(leg, one -> read(one.member(), found));
     Optional<Legs.Failure> loss = failure.filter(Legs.Failure::isLossOnly);
     if (loss.isPresent()) {
-      leg.member().acknowledgeLoss();
+      leg.member().device().acknowledgeLoss();
       failure = Legs.attempt(leg, one -> read(one.member(), found));
     }
     failure.ifPresent(unreadable -> unread.add(unreadable.cause().getMessage()));

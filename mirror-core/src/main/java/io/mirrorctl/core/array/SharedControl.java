@@ -8,7 +8,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -97,9 +96,9 @@ final class SharedControl implements ArrayControl {
       throw ArrayException.failed(
           "%s is member %d here, not %d".formatted(member, member.devNumber(), number));
     }
-    member.takeBack();
+    member.device().takeBack();
     if (leg.get().isFaulty()) {
-      member.acknowledgeLoss();
+      member.device().acknowledgeLoss();
     }
     read(member);
     return true;
@@ -114,9 +113,9 @@ final class SharedControl implements ArrayControl {
   @Override
   public void attach(int number, UUID device, BlockDevice disk) throws IOException {
     array.checkDeparted(disk, device);
-    BlockDevice guarded = array.guarded(disk);
+    BlockDevice guarded = array.watch().guard(disk);
     array.expected().add(guarded, device);
-    proposed.attach(number, device, guarded, members.current(), unit.bytes());
+    proposed.attach(number, device, guarded, members.current(), unit.bytes(), array.watch());
   }
 
   @Override
@@ -127,7 +126,7 @@ final class SharedControl implements ArrayControl {
   @Override
   public boolean mayChange(UUID device) {
     return leg(device)
-        .map(leg -> leg.member().stillOut().isPresent())
+        .map(leg -> leg.member().device().stillOut().isPresent())
         .orElseGet(() -> array.stillOut().isPresent());
   }
 
@@ -188,7 +187,7 @@ final class SharedControl implements ArrayControl {
       throw ArrayException.failed(leg.member() + " has failed");
     }
     Member member = leg.member();
-    if (member.device() instanceof VolatileDevice device && !device.isConnected()) {
+    if (!member.device().isConnected()) {
       throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
     }
     gate.checkOpen(); // else somebody else may have written there since
@@ -224,8 +223,6 @@ final class SharedControl implements ArrayControl {
         .map(Leg::member)
         .filter(member -> member.devNumber() == number)
         .map(Member::device)
-        .filter(MemberDevice.class::isInstance)
-        .map(MemberDevice.class::cast)
         .findFirst();
   }
 
@@ -254,7 +251,7 @@ final class SharedControl implements ArrayControl {
   public Set<Integer> withLeftWrites() {
     return members.current().receiving().stream()
         .map(Leg::member)
-        .filter(member -> member.isGivenUp() && member.stillOut().isPresent())
+        .filter(member -> member.device().isGivenUp() && member.device().stillOut().isPresent())
         .map(Member::devNumber)
         .collect(toImmutableSet());
   }
@@ -263,7 +260,7 @@ final class SharedControl implements ArrayControl {
   public void flush() {
     boolean _ =
         members.current().inSync().stream()
-            .filter(leg -> leg.member().isAnswering())
+            .filter(leg -> leg.member().device().isAnswering())
             .anyMatch(leg -> Legs.attempt(leg, one -> one.member().device().flush()).isEmpty());
   }
 
@@ -294,7 +291,7 @@ final class SharedControl implements ArrayControl {
   /** This node had given the member up, and it stays: nothing is in flight there then. */
   private void awaitAnswers(Member member) {
     try {
-      while (member.owesAnswers() && !gate.isClosed()) {
+      while (member.device().owesAnswers() && !gate.isClosed()) {
         env.sleep(LOOK_AGAIN);
       }
     } catch (InterruptedException e) {
@@ -344,7 +341,7 @@ final class SharedControl implements ArrayControl {
         Legs.attempt(
             leg,
             one -> {
-              one.member().takeBack();
+              one.member().device().takeBack();
               one.member()
                   .exclusively(() -> storage.introduce(one.member(), own, Optional.empty()));
             });

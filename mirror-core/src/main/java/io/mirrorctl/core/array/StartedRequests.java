@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.DiskRequest.LateException;
 import io.mirrorctl.core.bitmap.FirstWrite;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
@@ -10,6 +11,7 @@ import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Optional;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Clients' requests that begin without waiting, many with one {@link Batch#submit}, and end without
@@ -118,7 +120,7 @@ final class StartedRequests {
           counted.range(),
           transfer.isDurable() ? MemberWrite.Durable.ITSELF : MemberWrite.Durable.NOTHING,
           () -> counted.end(false),
-          new WriteToMember(offset, from, transfer.isDurable()));
+          new Legs.Write(offset, from, transfer.isDurable()));
     }
 
     @Override
@@ -182,7 +184,7 @@ final class StartedRequests {
   }
 
   private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
-    if (data.checksums().waitsFor(offset, into.remaining())) {
+    if (into.isReadOnly() || data.checksums().waitsFor(offset, into.remaining())) {
       return false;
     }
     if (!data.readsHoldRanges()) {
@@ -215,10 +217,11 @@ final class StartedRequests {
       MemberSet set = members.current();
       int length = into.remaining();
       ReaderChoice.Part part = readers.parts(set, offset, length, 1, false).getFirst();
-      if (part.length() == length && transfer.mayBegin()) {
+      Member member = part.leg().member();
+      if (part.length() == length && member.takesWhole(offset, length) && transfer.mayBegin()) {
         Read read = new Read(set, part, failedBefore, into, transfer, held);
-        boolean elsewhere = readers.isElsewhere(set, part);
-        started = part.leg().member().startRead(batch, offset, into, elsewhere, read::ended);
+        member.reading(offset, into, readers.isElsewhere(set, part)).submit(batch, false, read);
+        started = true;
       }
     } catch (IOException e) {
       return false; // an ordinary read says the same
@@ -231,7 +234,7 @@ final class StartedRequests {
   }
 
   /** A read under way, inside the gate. */
-  private final class Read {
+  private final class Read implements DiskRequest.End {
     private final MemberSet set;
     private final ReaderChoice.Part part;
     private final long failedBefore;
@@ -261,17 +264,18 @@ final class StartedRequests {
       transfer.ended(outcome);
     }
 
-    void ended(Transfer.Outcome outcome) {
+    @Override
+    public void ended(@Nullable Throwable failure) {
       boolean good;
       try {
-        good = outcome.equals(Transfer.Outcome.DONE) && !mayBeUndone();
+        good = failure == null && !mayBeUndone();
       } finally {
         gate.exit();
       }
       if (good && data.checksums().passes(part.offset(), into)) {
-        end(outcome);
+        end(Transfer.Outcome.DONE);
       } else {
-        env.ioWhenPossible(() -> end(again(outcome)));
+        env.ioWhenPossible(() -> end(again(failure)));
       }
     }
 
@@ -285,11 +289,11 @@ final class StartedRequests {
       }
     }
 
-    private Transfer.Outcome again(Transfer.Outcome outcome) {
+    private Transfer.Outcome again(@Nullable Throwable thrown) {
       try {
-        if (outcome instanceof Transfer.Failed(DeviceException cause)) {
+        if (thrown != null && !(thrown instanceof LateException)) {
           repair.read(
-              new Legs.Failure(part.leg(), cause), part.offset(), into.slice(), held.isPresent());
+              Legs.Failure.of(part.leg(), thrown), part.offset(), into.slice(), held.isPresent());
           data.checksums().verify(part.offset(), into, held.isPresent());
         } else {
           data.read(part.offset(), into.duplicate(), held.isPresent());

@@ -40,13 +40,15 @@ final class TroubledMembers {
       if (trouble.isEmpty() || !members.isAnyWellBut(member)) {
         continue;
       }
-      if (member.device() instanceof MemberDevice disk && !disk.isConnected()) {
+      if (!member.device().isConnected()) {
         long now = ticker.read();
         long since = before.getOrDefault(member, now);
         away.put(member, since);
         if (now - since >= watch.limitNanos()) {
           long seconds = TimeUnit.NANOSECONDS.toSeconds(watch.limitNanos());
-          var _ = members.silent(disk, "no answer for %d s; %s".formatted(seconds, trouble.get()));
+          var _ =
+              members.silent(
+                  member.device(), "no answer for %d s; %s".formatted(seconds, trouble.get()));
         }
       } else {
         Legs.attempt(leg, one -> MemberMetadata.readSuperblock(one.member().device()))

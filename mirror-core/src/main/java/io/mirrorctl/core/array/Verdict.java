@@ -68,7 +68,7 @@ record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Dou
   /** Only when no read that chose this member before is in flight any more. */
   void acknowledgeLoss(Member member) {
     if (!stays() && !(next instanceof MemberState.Faulty)) {
-      member.acknowledgeLoss();
+      member.device().acknowledgeLoss();
     }
   }
 }

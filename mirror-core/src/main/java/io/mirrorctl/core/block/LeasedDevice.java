@@ -19,8 +19,7 @@ import java.util.function.Predicate;
  * <p>Failure: kind {@link IoFailure#CLOSED} once the lease is over for good, whatever became of the
  * request.
  */
-public final class LeasedDevice implements VolatileDevice, FencingDevice {
-  private final BlockDevice device;
+public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   private final IoLease lease;
   private final Consumer<LeasedDevice> onClose;
   private final LeasedRequests requests;
@@ -33,7 +32,7 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
    * @param onClose called before the device is closed
    */
   public LeasedDevice(BlockDevice device, IoLease lease, Consumer<LeasedDevice> onClose) {
-    this.device = device;
+    super(device);
     this.lease = lease;
     this.onClose = onClose;
     this.requests = new LeasedRequests(lease);
@@ -52,31 +51,6 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
    */
   public void leaveBehind() {
     requests.leaveBehind();
-  }
-
-  @Override
-  public String name() {
-    return device.name();
-  }
-
-  @Override
-  public long sizeBytes() {
-    return device.sizeBytes();
-  }
-
-  @Override
-  public long remeasure() throws IOException {
-    return device.remeasure();
-  }
-
-  @Override
-  public BlockSizes blockSizes() {
-    return device.blockSizes();
-  }
-
-  @Override
-  public Set<DeviceFeature> features() {
-    return device.features();
   }
 
   @Override
@@ -192,52 +166,6 @@ public final class LeasedDevice implements VolatileDevice, FencingDevice {
     }
     lease.await();
     return extents;
-  }
-
-  @Override
-  public Optional<String> trouble() {
-    return device.trouble();
-  }
-
-  @Override
-  public boolean isConnected() {
-    return !(device instanceof VolatileDevice volatileDevice) || volatileDevice.isConnected();
-  }
-
-  @Override
-  public void hurry() {
-    if (device instanceof VolatileDevice disk) {
-      disk.hurry();
-    }
-  }
-
-  @Override
-  public boolean isInDoubt() {
-    return device instanceof VolatileDevice disk && disk.isInDoubt();
-  }
-
-  @Override
-  public boolean isRemote() {
-    return device instanceof VolatileDevice disk && disk.isRemote();
-  }
-
-  @Override
-  public Optional<RemoteSessions> sessions() {
-    return device instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
-  }
-
-  @Override
-  public void admitBy(Admission admission) {
-    if (device instanceof VolatileDevice disk) {
-      disk.admitBy(admission);
-    }
-  }
-
-  @Override
-  public void acknowledgeLoss() {
-    if (device instanceof VolatileDevice volatileDevice) {
-      volatileDevice.acknowledgeLoss();
-    }
   }
 
   /**

@@ -73,13 +73,13 @@ class AtomicWritesTest {
   private List<DiskImage> cutOff() throws IOException {
     write(1);
     List<DiskImage> left = new ArrayList<>();
-    disks
-        .get(1)
-        .hook(operation -> {
-          if (isInPlace(operation) && left.isEmpty()) {
-            disks.forEach(disk -> left.add(DiskImage.of(disk)));
-          }
-        });
+    for (SimDisk first : disks) {
+      first.hook(operation -> {
+        if (isInPlace(operation) && left.isEmpty()) {
+          disks.forEach(disk -> left.add(DiskImage.of(disk)));
+        }
+      });
+    }
     write(2);
     DiskImage.Content written = DiskImage.Content.of(ArrayRig.bytes(2, 512), 0);
     left.set(0, left.get(0).with(IN_PLACE.start(), written));

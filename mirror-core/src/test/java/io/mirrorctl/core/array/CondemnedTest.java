@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -30,10 +29,9 @@ class CondemnedTest {
 
   private static Member member(int number) {
     return new Member(
-        new SimDisk("disk" + number, 1 << 20),
+        DiskWatch.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
         Superblock.builder().devNumber(number).deviceUuid(new UUID(0, number)).build(),
-        new BadBlocks(BadBlockLog.EMPTY),
-        Env.system().ticker());
+        BadBlockLog.EMPTY);
   }
 
   private static Verdict bad(BadBlockLog sectors) {

@@ -3,18 +3,23 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -26,7 +31,7 @@ class GivenUpDiskTest {
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
   private final Batch batch = Batch.withoutFiles();
-  private final List<Transfer.Outcome> outcomes = new CopyOnWriteArrayList<>();
+  private final List<Optional<Throwable>> outcomes = new CopyOnWriteArrayList<>();
 
   /** What a disk does when it is asked to start a transfer. */
   private interface Start {
@@ -45,23 +50,34 @@ class GivenUpDiskTest {
     return new MemberDevice(starting, new DiskWatch(Duration.ofHours(1), false, env), env);
   }
 
-  private boolean startWrite(MemberDevice device) {
-    Transfer write = Transfer.write(false, outcomes::add);
-    return device.start(batch, 0, ArrayRig.filled(1, BLOCK), write);
+  private void submitWrite(MemberDevice device) {
+    var bytes = new SentBytes(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
+    device
+        .writing(0, bytes, WriteOption.NONE, () -> {})
+        .submit(batch, false, failure -> outcomes.add(Optional.ofNullable(failure)));
+  }
+
+  /** Submits the batch, and waits until nothing is out any more. */
+  private void finish(MemberDevice device) {
+    batch.submit();
+    while (device.stillOut().isPresent() || outcomes.isEmpty()) {
+      LockSupport.parkNanos(50_000);
+    }
   }
 
   /** Told twice, a write would count as done while the other disk still has to do it. */
   @Test
-  void anEndIsToldOnlyOfWhatWasStarted() {
+  void aRequestThatIsGivenUpWhileItIsSubmittedEndsOnce() {
     var own = new AtomicReference<MemberDevice>();
     own.set(
         device((_, _) -> {
           own.get().giveUp("planted");
           return false;
         }));
-    boolean started = startWrite(own.get());
-    assertThat(outcomes).hasSize(started ? 1 : 0);
-    assertThat(own.get().isOut()).isFalse();
+    submitWrite(own.get());
+    finish(own.get());
+    assertThat(outcomes).hasSize(1).allMatch(Optional::isPresent);
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
 
   @Test
@@ -76,9 +92,10 @@ class GivenUpDiskTest {
                 device.giveUp("planted");
               });
       await(together);
-      boolean started = startWrite(device);
+      submitWrite(device);
       other.join();
-      assertThat(outcomes).hasSize(started ? 1 : 0);
+      finish(device);
+      assertThat(outcomes).hasSize(1).allMatch(Optional::isPresent);
       outcomes.clear();
     }
   }
@@ -93,13 +110,15 @@ class GivenUpDiskTest {
 
   /** Else the disk would count as silent, and be failed. */
   @Test
-  void whatCannotBeStartedIsNotOut() {
+  void whatCannotBeStartedIsDoneByAThread() {
     MemberDevice device =
         device((_, _) -> {
           throw new IllegalStateException("planted");
         });
-    assertThat(startWrite(device)).isFalse();
-    assertThat(device.isOut()).isFalse();
+    submitWrite(device);
+    finish(device);
+    assertThat(outcomes).containsExactly(Optional.empty());
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isEqualTo(1);
     assertThat(device.isBusy()).isFalse();
   }
 
@@ -115,13 +134,14 @@ class GivenUpDiskTest {
           });
           return true;
         });
-    assertThat(startWrite(device)).isTrue();
+    submitWrite(device);
     device.giveUp("planted");
-    assertThat(outcomes).singleElement().isInstanceOf(Transfer.Failed.class);
-    assertThat(device.isOut()).isTrue();
+    assertThat(outcomes).hasSize(1);
+    assertThat(outcomes.getFirst()).containsInstanceOf(DeviceException.class);
+    assertThat(device.stillOut()).isPresent();
 
     batch.submit();
-    Awaitility.await().until(() -> !device.isOut());
+    Awaitility.await().until(() -> device.stillOut().isEmpty());
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
     assertThat(outcomes).hasSize(1);
   }

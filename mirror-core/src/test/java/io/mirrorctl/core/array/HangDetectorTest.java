@@ -11,7 +11,7 @@ class HangDetectorTest {
   private final HangDetector detector = new HangDetector();
 
   private HangDetector.Sent send(boolean change) {
-    var request = new HangDetector.Sent(change);
+    var request = new HangDetector.Sent(change, Long.MAX_VALUE);
     detector.sent(request);
     return request;
   }

@@ -93,7 +93,7 @@ class HungDiskTest {
       Future<?> write = writing(mirror, 0, 1);
       await(stuck);
       Awaitility.await()
-          .until(() -> mirror.array().memberSet().inSync().getLast().member().isSilent());
+          .until(() -> mirror.array().memberSet().inSync().getLast().member().device().isSilent());
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
           .hasMessageContaining("disk1 does not answer")
@@ -133,8 +133,7 @@ class HungDiskTest {
         StuckDisk stuck =
             new StuckDisk(
                 late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
-      MemberDevice device =
-          (MemberDevice) mirror.array().memberSet().inSync().getLast().member().device();
+      MemberDevice device = mirror.array().memberSet().inSync().getLast().member().device();
       Future<?> fail =
           clients.submit(() -> {
             mirror.array().members().fail("disk0");
@@ -218,7 +217,7 @@ class HungDiskTest {
     var looks = new AtomicInteger();
     try (LocalMirror mirror = ArrayRig.assemble(HASTY, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
-      BlockDevice incoming = mirror.array().guarded(late);
+      BlockDevice incoming = mirror.array().watch().guard(late);
       MemberChanges.Step step =
           set -> {
             if (looks.incrementAndGet() > 1) { // the first time nothing is held

@@ -3,34 +3,53 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assumptions.assumeThat;
 
-import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
 import java.io.InterruptedIOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 
 class LegsTest {
   private static final List<Leg> LEGS = List.of(leg("a"), leg("b"), leg("c"));
 
   private static Leg leg(String name) {
-    Member member =
-        new Member(
-            new SimDisk(name, 4096),
-            Superblock.builder().build(),
-            new BadBlocks(BadBlockLog.EMPTY),
-            Ticker.systemTicker());
+    return leg(new SimDisk(name, 4096));
+  }
+
+  private static Leg leg(BlockDevice disk) {
+    MemberDevice device = DiskWatch.withoutLimit().guard(disk);
+    var member = new Member(device, Superblock.builder().build(), BadBlockLog.EMPTY);
     return new Leg(member, 0, new MemberState.InSync());
+  }
+
+  /** A member whose flushes join batches. */
+  private static Leg starting(String name, List<String> served) {
+    return leg(
+        new ForwardingDevice(new SimDisk(name, 4096)) {
+          @Override
+          public boolean startFlush(Batch batch, Transfer flush) {
+            batch.onSubmit(() -> {
+              served.add("began " + name);
+              flush.ended(Transfer.Outcome.DONE);
+            });
+            return true;
+          }
+        });
   }
 
   @Test
@@ -107,19 +126,33 @@ class LegsTest {
           }
 
           @Override
-          public boolean start(Leg leg, Batch batch, Consumer<Transfer.Outcome> end) {
-            String disk = leg.member().disk();
-            if (disk.equals("b")) {
+          public DiskRequest request(Member member) {
+            if (member.disk().equals("b")) {
               throw new IllegalStateException("planted");
             }
-            batch.onSubmit(() -> {
-              served.add("began " + disk);
-              end.accept(Transfer.Outcome.DONE);
-            });
-            return true;
+            return member.device().flushing();
           }
         };
-    assertThat(Legs.run(LEGS, operation, task -> Thread.ofVirtual().start(task))).isEmpty();
+    List<Leg> legs = List.of(starting("a", served), starting("b", served), starting("c", served));
+    assertThat(Legs.run(legs, operation, task -> Thread.ofVirtual().start(task))).isEmpty();
     assertThat(served).containsExactlyInAnyOrder("began a", "b", "began c");
+  }
+
+  /** As all do when there is no thread, or the executor runs tasks where they come from. */
+  @Test
+  void anInterruptOfACallerThatServesADiskItselfFailsNoMember() {
+    Env system = Env.system();
+    Executor none =
+        _ -> {
+          throw new RejectedExecutionException("no thread");
+        };
+    var env = new Env(system.ticker(), system.wallClock(), system.random(), none, system.timer());
+    var disk = new SimDisk("a", 4096);
+    List<Leg> legs = List.of(leg(new DiskWatch(Duration.ZERO, false, env).guard(disk)));
+    Thread.currentThread().interrupt();
+    List<Legs.Failure> failures = Legs.run(legs, new Legs.Flush(), none);
+    assertThat(Thread.interrupted()).isTrue();
+    assertThat(failures).isEmpty();
+    assertThat(disk.count(SimOperation.Kind.FLUSH)).isEqualTo(1);
   }
 }

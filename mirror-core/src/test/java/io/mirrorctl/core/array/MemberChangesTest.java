@@ -62,10 +62,9 @@ class MemberChangesTest {
     Superblock superblock =
         Superblock.builder().devNumber(number).deviceUuid(new UUID(0, number)).build();
     return new Member(
-        new SimDisk("disk" + number, 1 << 20),
+        DiskWatch.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
         superblock,
-        new BadBlocks(BadBlockLog.EMPTY),
-        Env.system().ticker());
+        BadBlockLog.EMPTY);
   }
 
   /** Writes nothing; fails for some members, and does something meanwhile. */

@@ -7,7 +7,6 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -28,8 +27,7 @@ class PartialWriteTest {
   private BadBlockLog refused(BadBlockLog bad, long seconds) {
     var disk = new SimDisk("disk", 16 << 20);
     var superblock = Superblock.builder().size(16_384).build();
-    var member =
-        new Member(disk, superblock, new BadBlocks(BadBlockLog.EMPTY), Env.system().ticker());
+    var member = new Member(DiskWatch.withoutLimit().guard(disk), superblock, BadBlockLog.EMPTY);
     var now = new AtomicLong();
     PartialWrite.Change change =
         part -> {

@@ -7,7 +7,6 @@ import com.google.common.collect.Iterables;
 import com.google.common.hash.HashCode;
 import com.google.common.hash.Hashing;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
@@ -64,7 +63,7 @@ final class PowerBack {
             disks,
             ArrayOptions.DEFAULT.withRun(true).withForce(true),
             ClusterPort.singleNode(),
-            Env.system().ticker());
+            DiskWatch.withoutLimit());
     assertThat(assembly.isBitmapLost()).as("the bitmap cannot be used").isFalse();
     if (kind != BitmapKind.NONE) {
       BitmapCoverage.check(disks);

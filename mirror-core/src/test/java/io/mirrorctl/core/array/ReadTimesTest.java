@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.array.DiskWatch.ReadTimes;
 import java.util.SplittableRandom;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;

@@ -69,9 +69,7 @@ class SharedSilenceTest {
         stop.go();
       }
     });
-    one.array()
-        .silent(
-            (MemberDevice) one.array().memberSet().inSync().getLast().member().device(), "test");
+    one.array().silent(one.array().memberSet().inSync().getLast().member().device(), "test");
     return write;
   }
 
@@ -138,7 +136,7 @@ class SharedSilenceTest {
 
   @Test
   void onlyTheLastDiskGetsExtraTimeAndOnlyWhileNoOtherNodeWaits() throws Exception {
-    var last = (MemberDevice) one.array().memberSet().inSync().getFirst().member().device();
+    var last = one.array().memberSet().inSync().getFirst().member().device();
     finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
     assertThat(one.disk(1).wasHurried()).isTrue();
 

@@ -163,7 +163,7 @@ class TroubledMembersTest {
     first.away = true;
     second.away = true;
     for (Leg leg : mirror.array().memberSet().inSync()) {
-      mirror.array().silent((MemberDevice) leg.member().device(), "test");
+      mirror.array().silent(leg.member().device(), "test");
     }
     assertBothStay();
   }

@@ -235,7 +235,7 @@ final class PlantedBugs {
               "R24",
               "a flush does not reach every member",
               "core/array/MemberWrites",
-              "Durable.EVERYTHING, () -> {}, new FlushOfMember()).toAcknowledge();",
+              "Durable.EVERYTHING, () -> {}, new Legs.Flush()).toAcknowledge();",
               "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).toAcknowledge();"),
           bug(
               "bit",
@@ -340,8 +340,8 @@ final class PlantedBugs {
           bug(
               "back",
               "a disk is taken back while what it was sent before it failed is still out",
-              "core/array/DiskRequests",
-              "if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) { throw stillOut(); }",
+              "core/array/MemberDevice",
+              "if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) { throw writesOut(); }",
               ""),
           bug(
               "stopped",
@@ -364,7 +364,7 @@ final class PlantedBugs {
               "kept",
               "a disk that a node had given up stays, and nobody waits for what is out there",
               "core/array/SharedControl",
-              "while (member.owesAnswers() && !gate.isClosed()) {",
+              "while (member.device().owesAnswers() && !gate.isClosed()) {",
               "while (member == null) {"),
           bug(
                   "hung",
@@ -373,9 +373,7 @@ final class PlantedBugs {
                   "device.leaveBehind();",
                   "")
               .with(
-                  "core/array/MemberDevice",
-                  "requests.giveUp(reason); leaveBehind();",
-                  "requests.giveUp(reason);"),
+                  "core/array/MemberDevice", "lock.unlock(); } leaveBehind();", "lock.unlock(); }"),
           bug(
                   "elsewhere",
                   "a read that takes long goes where another node may be writing",
@@ -384,8 +382,8 @@ final class PlantedBugs {
                   "set.inSync().size() > 1 && isSettled(")
               .with(
                   "core/array/ReaderChoice",
-                  "!policy.asksWhatIsSettled() || !leg.member().isLagging()",
-                  "!leg.member().isLagging()"),
+                  "!policy.asksWhatIsSettled() || !leg.member().device().isLagging()",
+                  "!leg.member().device().isLagging()"),
           bug(
               "R22",
               "a node that may read a range of a coherent array writes there too",

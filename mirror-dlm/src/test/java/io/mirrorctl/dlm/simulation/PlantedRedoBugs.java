@@ -27,6 +27,6 @@ final class PlantedRedoBugs {
               "again",
               "an atomic write that has ended is done again after a death",
               "core/array/AtomicWrites",
-              "toItsEnd(place::clear);",
-              "if (env == null) { toItsEnd(place::clear); }"));
+              "uninterruptibly(place::clear);",
+              "if (env == null) { uninterruptibly(place::clear); }"));
 }

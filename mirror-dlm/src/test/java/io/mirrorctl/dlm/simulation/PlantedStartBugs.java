@@ -62,17 +62,21 @@ final class PlantedStartBugs {
           bug(
                   "buffer",
                   "a buffer is used again while its request is under way",
-                  "core/array/DiskRequests",
-                  "begin(request, request.transfer(), start)) { return true;",
+                  "core/array/MemberDevice",
+                  "request.start(batch)) { return true;",
+                  "request.start(batch)) { request.releaseEarly(); return true;")
+              .with(
+                  "core/array/DiskRequest",
+                  "private @Nullable Throwable finish() {",
                   """
-                  begin(request, request.transfer(), start)) {
-                    request.releaseBuffer();
-                    return true;
+                  private boolean isReleased;
+                  void releaseEarly() { release(); isReleased = true; }
+                  private @Nullable Throwable finish() {
                   """)
               .with(
-                  "core/array/StartedDiskRequest",
-                  "if (!isLeft()) { releaseBuffer(); } transfer.ended(outcome);",
-                  "transfer.ended(outcome);"),
+                  "core/array/DiskRequest",
+                  "if (!left) { release(); }",
+                  "if (!left && !isReleased) { release(); }"),
           bug(
                   "batch",
                   "a batch is kept back while the members change",
@@ -91,8 +95,8 @@ final class PlantedStartBugs {
                   "raced",
                   "a started read does not ask at its end whether what it read may be undone",
                   "core/array/StartedRequests",
-                  "outcome.equals(Transfer.Outcome.DONE) && !mayBeUndone();",
-                  "outcome.equals(Transfer.Outcome.DONE);")
+                  "failure == null && !mayBeUndone();",
+                  "failure == null;")
               .harmlessAs(
                   "too rare in lives, whose nodes read a place from one member; `ReadPolicyTest.whatWasReadWhileAWriteBeganIsReadAgain` finds it"),
           bug(

@@ -1,0 +1,89 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * A device that passes its requests on to a disk. It has that disk's name, size and features, and
+ * its connection if there is one.
+ */
+public abstract class DiskWrapper implements VolatileDevice {
+  /** The disk. */
+  protected final BlockDevice device;
+
+  protected DiskWrapper(BlockDevice device) {
+    this.device = device;
+  }
+
+  @Override
+  public String name() {
+    return device.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return device.sizeBytes();
+  }
+
+  @Override
+  public long remeasure() throws IOException {
+    return device.remeasure();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return device.blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return device.features();
+  }
+
+  @Override
+  public Optional<String> trouble() {
+    return device.trouble();
+  }
+
+  @Override
+  public boolean isConnected() {
+    return !(device instanceof VolatileDevice disk) || disk.isConnected();
+  }
+
+  @Override
+  public void hurry() {
+    if (device instanceof VolatileDevice disk) {
+      disk.hurry();
+    }
+  }
+
+  @Override
+  public boolean isInDoubt() {
+    return device instanceof VolatileDevice disk && disk.isInDoubt();
+  }
+
+  @Override
+  public boolean isRemote() {
+    return device instanceof VolatileDevice disk && disk.isRemote();
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions() {
+    return device instanceof VolatileDevice disk ? disk.sessions() : Optional.empty();
+  }
+
+  @Override
+  public void admitBy(Admission admission) {
+    if (device instanceof VolatileDevice disk) {
+      disk.admitBy(admission);
+    }
+  }
+
+  @Override
+  public void acknowledgeLoss() {
+    if (device instanceof VolatileDevice disk) {
+      disk.acknowledgeLoss();
+    }
+  }
+}
