@@ -63,8 +63,8 @@
     <test.proof>false</test.proof>
     <!-- classes that may have failed by chance; 0 where tests look for what is rare -->
     <test.repeated>3</test.repeated>
-    <!-- most classes run for a second, and take as long to compile better -->
-    <test.compiler>-XX:TieredStopAtLevel=1</test.compiler>
+    <!-- compiling better pays only in the long forms -->
+    <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- classes side by side -->
     <test.forks>8</test.forks>
     <test.phase>test</test.phase>
@@ -484,7 +484,6 @@
       <properties>
         <test.groups>(proof | seeds) &amp; !nightly</test.groups>
         <test.proof>true</test.proof>
-        <test.compiler />
       </properties>
     </profile>
     <profile>

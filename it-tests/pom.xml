@@ -16,8 +16,6 @@
     <test.phase>integration-test</test.phase>
     <!-- each starts processes of its own -->
     <test.forks>5</test.forks>
-    <!-- in the proof too: these tests wait more than they compute -->
-    <test.compiler>-XX:TieredStopAtLevel=1</test.compiler>
   </properties>
 
   <dependencies>

@@ -48,9 +48,8 @@ record DiskImage(Map<Long, Content> sectors) {
     Map<Long, Content> sectors = new HashMap<>();
     byte[] data = disk.peek(0, Math.toIntExact(disk.sizeBytes()));
     for (int at = 0; at < data.length; at += SECTOR) {
-      Content content = Content.of(data, at);
-      if (!content.equals(Content.ZERO)) {
-        sectors.put((long) at / SECTOR, content);
+      if (!Arrays.equals(data, at, at + SECTOR, Content.ZERO.bytes, 0, SECTOR)) {
+        sectors.put((long) at / SECTOR, Content.of(data, at));
       }
     }
     return new DiskImage(sectors);
