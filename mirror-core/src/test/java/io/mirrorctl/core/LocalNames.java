@@ -1,5 +1,6 @@
 package io.mirrorctl.core;
 
+import com.google.common.util.concurrent.Uninterruptibles;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.net.spi.InetAddressResolver;
@@ -11,6 +12,9 @@ import java.util.stream.Stream;
  * long to say. The JDK finds this by itself, in all modules.
  */
 public final class LocalNames extends InetAddressResolverProvider {
+  /** A name for which no name server answers. */
+  public static final String UNANSWERED = "unanswered.invalid";
+
   @Override
   public InetAddressResolver get(Configuration configuration) {
     InetAddressResolver system = configuration.builtinResolver();
@@ -18,6 +22,9 @@ public final class LocalNames extends InetAddressResolverProvider {
       @Override
       public Stream<InetAddress> lookupByName(String host, LookupPolicy policy)
           throws UnknownHostException {
+        if (host.equals(UNANSWERED)) {
+          Uninterruptibles.sleepUninterruptibly(GiveUp.AFTER);
+        }
         if (host.endsWith(".invalid")) {
           throw new UnknownHostException(host);
         }

@@ -1,7 +1,10 @@
 package io.mirrorctl.nbd.client;
 
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Line.Keepalive;
 import io.mirrorctl.net.Retransmissions;
@@ -24,6 +27,8 @@ import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.channels.UnsupportedAddressTypeException;
 import java.time.Duration;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLEngine;
 import tlschannel.ClientTlsChannel;
 import tlschannel.NeedsReadException;
@@ -81,16 +86,30 @@ final class ClientSocket implements Closeable {
         }
         yield connect(SocketChannel.open(StandardProtocolFamily.UNIX), address, deadline);
       }
-      case Endpoint.Tcp(String host, int port) -> {
-        InetAddress[] addresses;
-        try {
-          addresses = InetAddress.getAllByName(host);
-        } catch (UnknownHostException e) {
-          throw new IOException("the host " + host + " is not known", e);
-        }
-        yield connectToOne(addresses, port, deadline);
-      }
+      case Endpoint.Tcp(String host, int port) ->
+          connectToOne(lookUp(host, deadline), port, deadline);
     };
+  }
+
+  /**
+   * On another thread, as a name server that does not answer keeps its caller for half a minute.
+   */
+  private static InetAddress[] lookUp(String host, Deadline deadline) throws IOException {
+    if (InetAddresses.isInetAddress(host)) {
+      return InetAddress.getAllByName(host);
+    }
+    var found = new FutureTask<>(() -> InetAddress.getAllByName(host));
+    Env.runOrHere(Thread.ofPlatform().name("mirror-look-up").daemon()::start, found);
+    String unknown = "the host " + host + " is not known";
+    try {
+      return Await.within(found, Duration.ofMillis(deadline.millisLeft()), unknown);
+    } catch (TimeoutException e) {
+      throw new IOException(unknown + ": no name server answers", new UnknownHostException(host));
+    } catch (IOException e) {
+      throw e.getCause() instanceof UnknownHostException
+          ? new IOException(unknown, e.getCause())
+          : e;
+    }
   }
 
   private static ClientSocket connectToOne(InetAddress[] addresses, int port, Deadline deadline)

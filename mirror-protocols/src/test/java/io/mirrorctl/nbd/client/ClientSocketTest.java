@@ -1,12 +1,15 @@
 package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.LocalNames;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.UnknownHostException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -37,6 +40,15 @@ class ClientSocketTest {
       assertThat(Integer.parseInt(timer[0], 16)).isEqualTo(KEEPALIVE);
       assertThat(Long.parseLong(timer[1], 16)).isLessThanOrEqualTo(5 * TICKS_A_SECOND);
     }
+  }
+
+  @Test
+  void aNameServerThatDoesNotAnswerIsGivenUpAtTheDeadline() {
+    Deadline soon = Deadline.in(Duration.ofMillis(50), Env.system().ticker());
+
+    assertThatThrownBy(() -> ClientSocket.connect(new Endpoint.Tcp(LocalNames.UNANSWERED, 1), soon))
+        .hasMessageEndingWith("no name server answers")
+        .hasCauseInstanceOf(UnknownHostException.class); // which proves nothing about the server
   }
 
   /** Its kind, and when it ends. */
