@@ -321,6 +321,8 @@
             <environmentVariables>
               <!-- file names may hold any character -->
               <LC_ALL>C.UTF-8</LC_ALL>
+              <!-- never the state of this host's own nodes -->
+              <XDG_STATE_HOME>${project.build.directory}/state/${surefire.forkNumber}</XDG_STATE_HOME>
             </environmentVariables>
           </configuration>
           <executions>

@@ -31,11 +31,12 @@ public final class Background implements AutoCloseable {
   /**
    * Starts a program. One that is not installed is {@linkplain HostNeeds#unmet a need not met}.
    *
-   * @param log takes what it prints, behind what is there already
+   * @param log takes what it prints, behind what is there already; its state is kept beside that
    */
   public static Background start(List<String> command, Path log) {
     var builder = new ProcessBuilder(command);
     builder.environment().put("LC_ALL", "C.UTF-8");
+    builder.environment().put("XDG_STATE_HOME", log.resolveSibling(".state").toString());
     builder
         .redirectErrorStream(true)
         .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()));
