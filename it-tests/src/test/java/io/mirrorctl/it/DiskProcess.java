@@ -26,8 +26,13 @@ final class DiskProcess implements AutoCloseable {
 
   /** Serves the file at a Unix socket beside it, or where the further options say. */
   static DiskProcess start(Path disk, Object... options) {
+    return startBy(Jvm.mirrorctl(), disk, options);
+  }
+
+  /** The same by another program, such as an earlier release. */
+  static DiskProcess startBy(List<String> program, Path disk, Object... options) {
     Path log = disk.resolveSibling(disk.getFileName() + ".log");
-    var command = new ArrayList<>(Jvm.mirrorctl());
+    var command = new ArrayList<>(program);
     command.addAll(List.of("serve-disk", disk.toString()));
     if (options.length == 0) {
       command.addAll(List.of("--nbd", "unix:" + disk + ".sock"));

@@ -1,8 +1,13 @@
 package io.mirrorctl.it;
 
+import static java.nio.file.StandardOpenOption.CREATE;
+import static java.nio.file.StandardOpenOption.WRITE;
+
 import io.mirrorctl.core.block.HostNeeds;
 import java.io.File;
 import java.io.IOException;
+import java.nio.channels.FileChannel;
+import java.nio.channels.FileLock;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -25,13 +30,17 @@ final class ReleasedProgram {
     HostNeeds.requirePrograms("git", "tar");
     Path directory = Path.of("target", "released", commit).toAbsolutePath();
     var program = new ReleasedProgram(directory);
-    if (!Files.exists(directory.resolve("done"))) {
-      Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runToAnyEnd();
-      if (known.status() != 0) {
-        throw HostNeeds.unmet("needs a checkout with the commit " + commit);
+    Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runToAnyEnd();
+    if (known.status() != 0) {
+      throw HostNeeds.unmet("needs a checkout with the commit " + commit);
+    }
+    Path lock = Files.createDirectories(directory).resolve("lock");
+    try (FileChannel file = FileChannel.open(lock, CREATE, WRITE);
+        FileLock _ = file.lock()) { // classes beside this one may need it too
+      if (!Files.exists(directory.resolve("done"))) {
+        program.compile(commit);
+        Files.createFile(directory.resolve("done"));
       }
-      program.compile(commit);
-      Files.createFile(directory.resolve("done"));
     }
     return program;
   }
