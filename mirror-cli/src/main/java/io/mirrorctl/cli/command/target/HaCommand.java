@@ -1,0 +1,193 @@
+package io.mirrorctl.cli.command.target;
+
+import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import java.util.Optional;
+import io.mirrorctl.node.targets.HeadsStatus;
+import io.mirrorctl.cli.output.Tone;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.util.concurrent.Callable;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.ParameterException;
+import picocli.CommandLine.Parameters;
+import picocli.CommandLine.Spec;
+
+@Command(
+    name = "ha",
+    description = {
+      "See and move the masters of LUNs that several nodes serve.",
+      "These are the LUNs of targets that were created with --mode."
+    },
+    synopsisSubcommandLabel = "COMMAND",
+    subcommands = {
+      HaCommand.StatusOfHeads.class,
+      HaCommand.Failover.class,
+      HaCommand.Failback.class,
+      HaCommand.Prefer.class,
+      HaCommand.Renew.class,
+      HaCommand.Forget.class
+    })
+public final class HaCommand extends GroupCommand {
+  
+  
+
+  HaCommand() {
+ super("the heads");
+  }
+
+
+  @Command(
+      name = "status",
+      description = "Show the nodes, and which of them is the master of each LUN.")
+  static final class StatusOfHeads extends NodeSubcommand {
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      console.print(report(ask(console, new NodeRequest.Heads())));
+      return ExitCode.DONE;
+    }
+  }
+
+  @Command(
+      name = "failover",
+      description =
+          "Make other nodes the masters of this node's LUNs, for instance before you restart it."
+              + " Initiators follow, and no request fails.")
+  static final class Failover extends NodeSubcommand {
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      return order(console, new NodeRequest.Failover());
+    }
+  }
+
+  @Command(name = "failback", description = "Make the preferred node of each LUN its master.")
+  static final class Failback extends NodeSubcommand {
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      return order(console, new NodeRequest.Failback());
+    }
+  }
+
+  @Command(
+      name = "prefer",
+      description =
+          "Choose the preferred node of a LUN. It becomes the master within 30 s if it has the"
+              + " array in use, and again 30 s after it was away.")
+  static final class Prefer extends NodeSubcommand {
+    @Parameters(index = "0", paramLabel = "ARRAY", description = "The array that is the LUN.")
+    private String array;
+
+    @Parameters(index = "1", paramLabel = "NODE", description = "Its name or number.")
+    private String head;
+
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      
+      return order(console, new NodeRequest.Prefer(array(array), nodeName(head)));
+    }
+  }
+
+  @Command(
+      name = "renew",
+      description =
+          "Serve a LUN again after ZooKeeper has lost its reservations. First stop the hosts that"
+              + " rely on them: afterwards, any initiator can write. If the target has no mode,"
+              + " give the command to the node that serves it.")
+  static final class Renew extends NodeSubcommand {
+    @Parameters(paramLabel = "ARRAY", description = "The array that is the LUN.")
+    private String array;
+
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      return order(console, new NodeRequest.RenewLun(array(array)));
+    }
+  }
+
+  @Command(
+      name = "forget",
+      description =
+          "Forget a node that does not come back. Initiators no longer get its address, and LUNs"
+              + " that prefer it prefer their master instead.")
+  static final class Forget extends NodeSubcommand {
+    @Parameters(paramLabel = "NODE", description = "Its name or number.")
+    private String head;
+
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      
+      return order(console, new NodeRequest.ForgetHead(nodeName(head)));
+    }
+  }
+
+
+  private static Report report(HeadsStatus status) {
+    Report.Builder report =
+        Report.builder()
+            .field("mode", "Mode", status.mode())
+            .field("state", "State", status.state(), because(status.state(), status.reason()))
+            .data("reason", status.reason())
+            .field("self", "This node", status.self())
+            .field("link", "Interlink", status.link().map(HaCommand::link))
+            .line("")
+            .table("components", status.components().stream().map(HaCommand::component).toList())
+            .line("")
+            .table("heads", status.heads().stream().map(HaCommand::head).toList());
+    for (HeadsStatus.Head head : status.heads()) {
+      head.waiting()
+          .ifPresent(why ->
+              report.line(
+                  "nobody takes the place of %s yet: %s".formatted(head.node(), why),
+                  Tone.WARNING));
+    }
+    report.line("").table("luns", status.luns().stream().map(HaCommand::lun).toList());
+    for (HeadsStatus.Lun lun : status.luns()) {
+      lun.trouble()
+          .ifPresent(
+              why -> report.line("%s is not served: %s".formatted(lun.array(), why), Tone.WARNING));
+    }
+    return report.build();
+  }
+
+  private static String link(HeadsStatus.Link link) {
+    return because(link.state(), link.reason());
+  }
+
+  private static String because(String state, Optional<String> reason) {
+    return state + reason.map(": "::concat).orElse("");
+  }
+
+  private static Report component(HeadsStatus.Component one) {
+    return Report.builder()
+        .field("component", "Component", one.component())
+        .field("state", "State", one.state())
+        .build();
+  }
+
+  private static Report head(HeadsStatus.Head head) {
+    return Report.builder()
+        .field("node", "Node", head.node())
+        .field("state", "State", head.state())
+        .field("role", "Role", head.role())
+        .field("preferred", "Preferred", head.preferred())
+        .field("aluaState", "Ports", head.aluaState())
+        .data("waiting", head.waiting())
+        .build();
+  }
+
+  private static Report lun(HeadsStatus.Lun lun) {
+    return Report.builder()
+        .field("target", "Target", lun.target())
+        .field("lun", "LUN", lun.lun())
+        .field("array", "Array", lun.array())
+        .field("master", "Master", lun.master())
+        .field("preferred", "Preferred", lun.preferred())
+        .data("trouble", lun.trouble())
+        .build();
+  }
+
+}

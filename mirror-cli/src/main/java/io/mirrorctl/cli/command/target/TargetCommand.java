@@ -1,0 +1,332 @@
+package io.mirrorctl.cli.command.target;
+
+import io.mirrorctl.cli.command.base.GroupCommand;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import java.nio.file.Path;
+import io.mirrorctl.node.targets.TargetRecord;
+import picocli.CommandLine.ArgGroup;
+import java.util.OptionalInt;
+import picocli.CommandLine.Option;
+import java.util.Optional;
+import io.mirrorctl.node.targets.TargetMode;
+import picocli.CommandLine.Parameters;
+import java.io.IOException;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.cli.output.Console;
+import java.util.concurrent.Callable;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.ParameterException;
+import picocli.CommandLine.Spec;
+
+@Command(
+    name = "target",
+    description = {
+      "Offer arrays to iSCSI initiators.",
+      "Changes apply at once, also to initiators that are connected, and outlive the node."
+    },
+    synopsisSubcommandLabel = "COMMAND",
+    subcommands = {
+      TargetCommand.Create.class,
+      TargetCommand.MapLun.class,
+      TargetCommand.UnmapLun.class,
+      TargetCommand.Allow.class,
+      TargetCommand.Deny.class,
+      TargetCommand.Delete.class,
+      TargetCommand.ListAll.class
+    })
+public final class TargetCommand extends GroupCommand {
+  
+  
+
+  TargetCommand() {
+ super("a target");
+  }
+
+
+  /** A command that changes an iSCSI target. */
+  public abstract static class Change extends NodeSubcommand {
+    @Parameters(
+        index = "0",
+        paramLabel = "IQN",
+        description = "The target's name, such as iqn.2026-01.com.example:disks.")
+    private String target;
+
+    /**
+     * What is to be changed.
+     *
+     * @throws IllegalArgumentException if that cannot be
+     */
+    public abstract TargetChange change(String iqn);
+
+    @Override
+    protected final ExitCode run(Console console) throws IOException, InterruptedException {
+      return order(console, new NodeRequest.ChangeTarget(parsed(() -> change(target))));
+    }
+
+  }
+
+
+  @Command(
+      name = "create",
+      description = "Create a target without LUNs that no initiator may use yet.")
+  public static final class Create extends Change {
+    @Option(
+        names = "--mode",
+        paramLabel = "MODE",
+        description =
+            "All nodes of the cluster that have --iscsi serve the target at the same time. For each"
+                + " LUN, one node is the master, which initiators prefer. MODE says what the others"
+                + " do. active-active: they read and write too. active-standby: they accept"
+                + " reservations, but no I/O. active-unavailable: they report the disk as"
+                + " unavailable. proxy: they forward I/O to the master (see --interlink of mirrorctl"
+                + " node). Without a mode, one node at a time serves the target.")
+    private Optional<String> mode;
+
+    @Option(
+        names = "--balanced",
+        description =
+            "With active-active: initiators use all nodes equally. Slow if several nodes write to the"
+                + " same part of an array.")
+    private boolean balanced;
+
+    @Override
+    public TargetChange change(String iqn) {
+      if (balanced && !mode.equals(Optional.of(TargetMode.ACTIVE_ACTIVE.word()))) {
+        throw new IllegalArgumentException("--balanced needs --mode active-active");
+      }
+      return new TargetChange.Create(iqn, mode.map(word -> TargetMode.of(word, balanced)));
+    }
+  }
+
+
+  @Command(
+      name = "map",
+      description =
+          "Offer an array as a LUN of a target. From then on, NBD clients can only read it, on every"
+              + " node. To change an option, unmap the LUN and map the array again.")
+  public static final class MapLun extends Change {
+    @Parameters(index = "1", paramLabel = "ARRAY", description = "The array, which must be in use.")
+    private String array;
+
+    @Option(
+        names = "--lun",
+        paramLabel = "N",
+        description =
+            "The number of the LUN, 0 to 255. If left out, the array gets the number that it had"
+                + " before, or a new one; new ones follow the order of the list in a configuration"
+                + " file. A number does not go to another array while a connected initiator may still"
+                + " have the old disk open.")
+    private Optional<Integer> lun;
+
+    @ArgGroup private Provisioning provisioning;
+
+    /** One of the two. */
+    static final class Provisioning {
+      @Option(
+          names = "--thin",
+          description =
+              "Initiators can give blocks back (UNMAP). The default where the disks can do it.")
+      private boolean thin;
+
+      @Option(names = "--thick", description = "Initiators cannot give blocks back.")
+      private boolean thick;
+    }
+
+    @Option(names = "--removable", description = "Initiators can eject the medium.")
+    private boolean removable;
+
+    @Option(names = "--read-only", description = "Initiators can only read.")
+    private boolean readOnly;
+
+    @Option(
+        names = "--block-size",
+        paramLabel = "512|4096",
+        description = "Bytes of a block; those of the array if left out.")
+    private Optional<Integer> blockSize;
+
+    @Option(
+        names = "--shared-with-nbd",
+        description =
+            "Let NBD clients write too. They ignore what initiators reserve or cache. Destroys data"
+                + " unless the programs on both sides coordinate their writes.")
+    private boolean sharedWithNbd;
+
+    @Option(
+        names = "--atomic",
+        description =
+            "Initiators get WRITE ATOMIC, which Linux offers as RWF_ATOMIC from version 6.11 on: it"
+                + " writes up to 256 blocks, and after a crash or a power failure either all or none of"
+                + " them are there. Each such write takes three durable writes, one after another. The"
+                + " LUN is smaller than the array, by about 1 MiB for each node that can use the array"
+                + " at a time. The array cannot grow until you unmap the LUN.")
+    private boolean atomic;
+
+    @Option(names = "--force", description = "With --atomic: overwrite data at the end of the array.")
+    private boolean force;
+
+    @ArgGroup private Past past;
+
+    /** One of the two. */
+    static final class Past {
+      @Option(
+          names = "--moved",
+          description =
+              "The disks were a LUN of another node, and have moved here: go on with its number and"
+                  + " WWID, and with what initiators have reserved.")
+      private boolean moved;
+
+      @Option(
+          names = "--copy",
+          description =
+              "The disks are a copy of another LUN's: give this one a WWID of its own, so that hosts"
+                  + " do not take both for one disk, and nothing reserved.")
+      private boolean copy;
+    }
+
+    @Override
+    public TargetChange change(String iqn) {
+      return new TargetChange.Map(
+          iqn,
+          array(array),
+          optional(lun),
+          Optional.ofNullable(provisioning).map(one -> one.thin && !one.thick),
+          removable,
+          readOnly,
+          optional(blockSize),
+          sharedWithNbd,
+          atomic,
+          force,
+          past != null && past.moved,
+          past != null && past.copy);
+    }
+
+    private static OptionalInt optional(Optional<Integer> number) {
+      return number.map(OptionalInt::of).orElse(OptionalInt.empty());
+    }
+  }
+
+
+  @Command(
+      name = "unmap",
+      description =
+          "Remove a LUN from a target at once, even if initiators use it. When the command returns,"
+              + " no request of theirs is in flight. The array keeps its data; reservations are"
+              + " lost.")
+  static final class UnmapLun extends Change {
+    @Parameters(index = "1", paramLabel = "LUN", description = "Its number.")
+    private int lun;
+
+    @Override
+    public TargetChange change(String iqn) {
+      return new TargetChange.Unmap(iqn, lun);
+    }
+  }
+
+
+  @Command(
+      name = "allow",
+      description =
+          "Allow an initiator to log in to a target. Replaces earlier settings for this initiator.")
+  public static final class Allow extends Change {
+    @Parameters(
+        index = "1",
+        paramLabel = "INITIATOR",
+        description =
+            "Its name, as in /etc/iscsi/initiatorname.iscsi on Linux; or any, for every initiator"
+                + " that reaches the node.")
+    private String initiator;
+
+    @Option(
+        names = "--chap-user",
+        paramLabel = "U",
+        description = "The initiator has to prove by CHAP that it is this user.")
+    private Optional<String> user;
+
+    @Option(
+        names = "--chap-secret-file",
+        paramLabel = "FILE",
+        description =
+            "File with the user's secret as its only line, 12 to 255 bytes. Only its owner may have"
+                + " access. Nodes read it at each login, so each node with --iscsi needs it at this"
+                + " path.")
+    private Optional<Path> secret;
+
+    @Option(
+        names = "--mutual-user",
+        paramLabel = "U",
+        description = "The target has to prove by CHAP that it is this user.")
+    private Optional<String> mutualUser;
+
+    @Option(
+        names = "--mutual-secret-file",
+        paramLabel = "FILE",
+        description = "File with that user's secret, which must be a different one.")
+    private Optional<Path> mutualSecret;
+
+    @Override
+    public TargetChange change(String iqn) {
+      return new TargetChange.Allow(
+          iqn,
+          initiator,
+          proof("--chap-user", user, "--chap-secret-file", secret),
+          proof("--mutual-user", mutualUser, "--mutual-secret-file", mutualSecret));
+    }
+
+    private static Optional<TargetRecord.Proof> proof(
+        String userOption, Optional<String> user, String fileOption, Optional<Path> file) {
+      if (user.isPresent() != file.isPresent()) {
+        throw new IllegalArgumentException(
+            "%s and %s need each other".formatted(userOption, fileOption));
+      }
+      return user.map(name ->
+          new TargetRecord.Proof(name, file.orElseThrow().toAbsolutePath().normalize().toString()));
+    }
+  }
+
+
+  @Command(
+      name = "deny",
+      description =
+          "Stop an initiator from logging in to a target, and end its sessions. When the command"
+              + " returns, nothing that the initiator has sent takes effect any more.")
+  static final class Deny extends Change {
+    @Parameters(
+        index = "1",
+        paramLabel = "INITIATOR",
+        description = "Its name, or any: all initiators that are not allowed by name.")
+    private String initiator;
+
+    @Override
+    public TargetChange change(String iqn) {
+      return new TargetChange.Deny(iqn, initiator);
+    }
+  }
+
+
+  @Command(
+      name = "delete",
+      description = "Delete a target that no initiator uses. Its arrays keep their data.")
+  static final class Delete extends Change {
+    @Override
+    public TargetChange change(String iqn) {
+      return new TargetChange.Delete(iqn);
+    }
+  }
+
+
+  @Command(
+      name = "list",
+      description = "Show the targets with their LUNs, allowed initiators and sessions.")
+  static final class ListAll extends NodeSubcommand {
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      console.print(TargetReports.list(console, ask(console, new NodeRequest.Targets())));
+      return ExitCode.DONE;
+    }
+  }
+
+}

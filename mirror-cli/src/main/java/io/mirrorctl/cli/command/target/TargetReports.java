@@ -1,0 +1,170 @@
+package io.mirrorctl.cli.command.target;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/** What a node says of its iSCSI targets, as reports. */
+public final class TargetReports {
+  private TargetReports() {}
+
+  /** All targets. */
+  static Report list(Console console, List<TargetStatus> targets) {
+    if (!console.isForPeople()) {
+      return Report.builder()
+          .items("targets", targets.stream().map(TargetReports::data).toList())
+          .build();
+    }
+    Report.Builder report = Report.builder();
+    if (targets.isEmpty()) {
+      report.line("no targets; mirrorctl target create IQN makes one");
+    }
+    targets.forEach(target -> lines(target).forEach(report::line));
+    return report.build();
+  }
+
+  /** Where initiators find an array. */
+  private record Place(TargetStatus target, int lun) {
+Report data() {
+return Report.builder().data("target", target.iqn()).data("lun", lun).data("sessions", target.sessions().size()).build();
+}
+
+    @Override
+    public String toString() {
+      int count = target.sessions().size();
+      Optional<String> head = head(target);
+      String sessions =
+          switch (count) {
+            case 0 -> head.isPresent() ? "" : ", nobody is connected"; // other nodes may know more
+            case 1 -> ", 1 session";
+            default -> ", %d sessions".formatted(count);
+          };
+      return "LUN %d of %s%s%s"
+          .formatted(lun, target.iqn(), head.map(", "::concat).orElse(""), sessions);
+    }
+  }
+
+  /** Which nodes of a cluster serve a target, in words. */
+  private static Optional<String> head(TargetStatus target) {
+    return target.mode().equals("single")
+        ? Optional.empty()
+        : Optional.of(
+            target.heads().isEmpty()
+                ? "served by no node now"
+                : "served by " + String.join(", ", target.heads()));
+  }
+
+  private static Optional<Place> place(String array, List<TargetStatus> targets) {
+    return targets.stream()
+        .flatMap(target ->
+            target.luns().stream()
+                .filter(lun -> lun.array().equals(array))
+                .map(lun -> new Place(target, lun.lun())))
+        .findFirst();
+  }
+
+  /** As which LUN initiators know an array, in words; empty if it is none. */
+  public static String text(String array, List<TargetStatus> targets) {
+    return place(array, targets).map(Place::toString).orElse("");
+  }
+
+  /** The same as a part of the array's report. */
+  public static Report lun(String array, List<TargetStatus> targets) {
+    Optional<Place> place = place(array, targets);
+    Report.Builder report = Report.builder();
+    place.ifPresent(found -> report.text("iSCSI", found.toString()));
+    return report.group("lun", place.map(Place::data)).build();
+  }
+
+
+  private static Report data(TargetStatus target) {
+    return Report.builder()
+        .data("iqn", target.iqn())
+        .data("mode", target.mode())
+        .data("balanced", target.balanced())
+        .data("head", target.head())
+        .data("heads", target.heads())
+        .items("luns", target.luns().stream().map(TargetReports::lun).toList())
+        .items(
+            "initiators",
+            target.initiators().stream()
+                .map(one ->
+                    Report.builder().data("name", one.name()).data("chap", one.chap()).build())
+                .toList())
+        .items("sessions", target.sessions().stream().map(TargetReports::session).toList())
+        .build();
+  }
+
+  private static Report lun(TargetStatus.Lun lun) {
+    return Report.builder()
+        .data("lun", lun.lun())
+        .data("array", lun.array())
+        .data("identity", lun.identity())
+        .data("thin", lun.thin())
+        .data("removable", lun.removable())
+        .data("readOnly", lun.readOnly())
+        .data("blockSize", lun.blockSize())
+        .data("sharedWithNbd", lun.sharedWithNbd())
+        .data("atomic", lun.atomic())
+        .data("state", lun.state())
+        .build();
+  }
+
+  private static Report session(TargetStatus.Session session) {
+    return Report.builder()
+        .data("initiator", session.initiator())
+        .data("isid", session.isid())
+        .data("head", session.head())
+        .data("since", session.since())
+        .build();
+  }
+
+  private static Stream<String> lines(TargetStatus target) {
+    return Stream.of(
+            Stream.of(target.iqn()),
+            head(target).map("  "::concat).stream(),
+            target.luns().stream().map(lun -> text(target.iqn(), lun)),
+            target.luns().isEmpty() ? Stream.of("  no LUNs") : Stream.<String>of(),
+            target.initiators().stream().map(TargetReports::text),
+            target.initiators().isEmpty() ? Stream.of("  nobody may log in") : Stream.<String>of(),
+            target.sessions().stream()
+                .map(one -> "  connected %s since %s".formatted(one.initiator(), one.since())))
+        .flatMap(lines -> lines);
+  }
+
+  private static String text(String target, TargetStatus.Lun lun) {
+    String traits =
+        Stream.of(
+                lun.thin() ? "thin" : "thick",
+                "blocks of %d bytes".formatted(lun.blockSize()),
+                lun.removable() ? "removable" : "",
+                lun.readOnly() ? "read-only" : "",
+                lun.sharedWithNbd() ? "shared with NBD clients" : "",
+                lun.atomic() ? "atomic writes" : "",
+                switch (lun.state()) {
+                  case "ready" -> "";
+                  case "lost" -> "not served: " + TargetStatus.lost(lun.array());
+                  case "foreign" ->
+                      "not served: " + TargetStatus.foreign(target, lun.lun(), lun.array());
+                  default -> "not ready, as the array is not in use";
+                })
+            .filter(trait -> !trait.isEmpty())
+            .collect(Collectors.joining(", "));
+    return "  LUN %-5d %s: %s".formatted(lun.lun(), lun.array(), traits);
+  }
+
+  private static String text(TargetStatus.Allowed allowed) {
+    return "  allowed   %s%s"
+        .formatted(
+            allowed.name().equals("any") ? "any initiator" : allowed.name(),
+            switch (allowed.chap()) {
+              case "none" -> "";
+              case "mutual" -> ", with CHAP both ways";
+              default -> ", with CHAP";
+            });
+  }
+}

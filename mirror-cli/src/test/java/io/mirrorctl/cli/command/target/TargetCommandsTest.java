@@ -1,0 +1,313 @@
+package io.mirrorctl.cli.command.target;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Arrays;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
+
+class TargetCommandsTest {
+  private static final String DISKS = "iqn.2026-01.com.example:disks";
+  private static final String HOST = "iqn.1993-08.org.debian:01:host1";
+
+  @TempDir private Path directory;
+
+  private static String done(Cli.Run run) {
+    assertThat(run.err()).isEmpty();
+    assertThat(run.code()).isZero();
+    return run.out();
+  }
+
+  private static void assertRefused(Cli.Run run, ExitCode code, String... texts) {
+    assertThat(run.err()).contains(texts);
+    assertThat(run.code()).isEqualTo(code.code());
+  }
+
+  private static JsonNode only(NodeRig node) {
+    JsonNode targets = node.run("target", "list", "--json").json().path("targets");
+    assertThat(targets).hasSize(1);
+    return targets.get(0);
+  }
+
+  private Path secret(String name, String text) throws IOException {
+    Path file = directory.resolve(name);
+    Files.writeString(file, text);
+    return Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
+  }
+
+  @Test
+  void nothingIsOfferedAndNobodyMayLogInUntilSomebodySaysSo() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      assertThat(done(node.run("target", "list"))).contains("no targets");
+      done(node.run("target", "create", DISKS));
+      JsonNode target = only(node);
+      assertThat(target.path("iqn").asString()).isEqualTo(DISKS);
+      assertThat(target.path("luns")).isEmpty();
+      assertThat(target.path("initiators")).isEmpty();
+      assertThat(done(node.run("target", "list"))).contains("no LUNs", "nobody may log in");
+    }
+  }
+
+  @Test
+  void onlyNodesOfAClusterServeATargetTogether() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      assertRefused(
+          node.run("target", "create", DISKS, "--mode", "active-active"),
+          ExitCode.FAILED,
+          "belongs to no cluster");
+      assertRefused(node.run("ha", "status"), ExitCode.FAILED, "belongs to no cluster");
+      assertRefused(
+          node.run("target", "create", DISKS, "--mode", "passive"),
+          ExitCode.USAGE,
+          "active-standby");
+      assertRefused(
+          node.run("target", "create", DISKS, "--balanced"),
+          ExitCode.USAGE,
+          "--mode active-active");
+      assertThat(done(node.run("target", "list"))).contains("no targets");
+    }
+  }
+
+  @Test
+  void aTargetOutlivesItsNode() throws Exception {
+    List<Path> disks;
+    Path secret = secret("secret", "a long enough secret\n");
+    try (NodeRig node = NodeRig.start(directory)) {
+      disks = node.mirror();
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "map", DISKS, "m", "--lun", 7, "--block-size", 4096, "--thick"));
+      done(
+          node.run(
+              "target", "allow", DISKS, HOST, "--chap-user", "u", "--chap-secret-file", secret));
+    }
+    try (NodeRig node = NodeRig.start(directory)) {
+      JsonNode lun = only(node).path("luns").path(0);
+      assertThat(lun.path("lun").asInt()).isEqualTo(7);
+      assertThat(lun.path("state").asString()).isEqualTo("waiting");
+      done(node.run("assemble", "renamed", disks.get(0), disks.get(1)));
+
+      JsonNode target = only(node);
+      assertThat(target.path("luns").path(0).path("state").asString()).isEqualTo("ready");
+      assertThat(target.path("luns").path(0).path("blockSize").asInt()).isEqualTo(4096);
+      assertThat(target.path("luns").path(0).path("thin").asBoolean()).isFalse();
+      assertThat(target.path("initiators").path(0).path("name").asString()).isEqualTo(HOST);
+      assertThat(target.path("initiators").path(0).path("chap").asString()).isEqualTo("one-way");
+      assertThat(done(node.run("target", "list", "--json"))).doesNotContain("long enough");
+    }
+  }
+
+  @Test
+  void lunsGetTheLowestFreeNumberAndEachArrayIsOneOnce() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      List<Path> more = node.members(BitmapKind.INTERNAL, "c", "d");
+      done(node.run("assemble", "n", more.get(0), more.get(1)));
+      done(node.run("target", "create", DISKS));
+      assertThat(done(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
+      assertRefused(
+          node.run("target", "map", DISKS, "m"), ExitCode.FAILED, "target unmap " + DISKS + " 0");
+      assertRefused(node.run("target", "map", DISKS, "n", "--lun", 0), ExitCode.FAILED, "is m");
+      assertThat(done(node.run("target", "map", DISKS, "n"))).contains("n is LUN 1");
+      done(node.run("target", "unmap", DISKS, 0));
+      assertThat(done(node.run("target", "map", DISKS, "m"))).contains("m is LUN 0");
+    }
+  }
+
+  @Test
+  void atomicWritesTakeTheEndOfAnArrayFromWhatIsThereOnlyByForce() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      done(node.run("target", "create", DISKS));
+      long size;
+      try (BlockDevice writer = nbd(node, false)) {
+        size = writer.sizeBytes();
+        writer.write(size - 512, ByteBuffer.allocate(512).put((byte) 1).position(0));
+      }
+      await()
+          .until(
+              () -> // the client has left
+              node.run("target", "map", DISKS, "m", "--atomic").err().contains("there is data"));
+      assertRefused(
+          node.run("target", "map", DISKS, "m", "--atomic"), ExitCode.PROTECTED, "--force");
+      done(node.run("target", "map", DISKS, "m", "--atomic", "--force"));
+
+      assertThat(only(node).path("luns").path(0).path("atomic").asBoolean()).isTrue();
+      try (BlockDevice reader = nbd(node, true)) {
+        assertThat(reader.sizeBytes()).isLessThan(size);
+      }
+      done(node.run("target", "unmap", DISKS, 0));
+      try (BlockDevice reader = nbd(node, true)) {
+        assertThat(reader.sizeBytes()).isEqualTo(size);
+      }
+    }
+  }
+
+  @Test
+  void anArrayThatWasStoppedWhenItWasUnmappedIsWholeAgainOnceItIsMapped() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      List<Path> disks = node.mirror();
+      long size = node.node().device("m").sizeBytes();
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "map", DISKS, "m", "--atomic"));
+      done(node.run("stop", "m"));
+      done(node.run("target", "unmap", DISKS, 0));
+      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertThat(node.node().device("m").sizeBytes()).isLessThan(size);
+
+      done(node.run("target", "map", DISKS, "m"));
+      assertThat(node.node().device("m").sizeBytes()).isEqualTo(size);
+    }
+  }
+
+  @Test
+  void aLunKeepsItsSizeWhenItIsUnmappedWhereItsArrayWasBefore() throws Exception {
+    try (NodeRig before = NodeRig.start(Files.createDirectory(directory.resolve("before")));
+        NodeRig now = NodeRig.start(Files.createDirectory(directory.resolve("now")))) {
+      List<Path> disks = before.mirror();
+      done(before.run("target", "create", DISKS));
+      done(before.run("target", "map", DISKS, "m", "--atomic"));
+      done(before.run("stop", "m"));
+      done(now.run("assemble", "m", disks.get(0), disks.get(1)));
+      done(now.run("target", "create", DISKS));
+      done(now.run("target", "map", DISKS, "m", "--atomic"));
+      long size = now.node().device("m").sizeBytes();
+
+      done(before.run("target", "unmap", DISKS, 0));
+      done(now.run("stop", "m"));
+      done(before.run("assemble", "m", disks.get(0), disks.get(1)));
+      done(before.run("stop", "m"));
+      done(now.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertThat(now.node().device("m").sizeBytes()).isEqualTo(size);
+    }
+  }
+
+  @Test
+  void nbdClientsOnlyReadWhatIsALun() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      done(node.run("target", "create", DISKS));
+      try (BlockDevice writer = nbd(node, false)) {
+        assertRefused(
+            node.run("target", "map", DISKS, "m"), ExitCode.PROTECTED, "--shared-with-nbd");
+        writer.write(0, ByteBuffer.allocate(512));
+        assertThat(only(node).path("luns")).isEmpty();
+        done(node.run("target", "map", DISKS, "m", "--shared-with-nbd"));
+        writer.write(0, ByteBuffer.allocate(512));
+      }
+      done(node.run("target", "unmap", DISKS, 0));
+      await().until(() -> node.run("target", "map", DISKS, "m").code() == 0);
+      assertThatThrownBy(() -> nbd(node, false))
+          .isInstanceOf(DeviceException.class)
+          .hasMessageContaining("read-only");
+      nbd(node, true).close();
+
+      done(node.run("target", "unmap", DISKS, 0));
+      nbd(node, false).close();
+    }
+  }
+
+  private static BlockDevice nbd(NodeRig node, boolean readOnly) throws IOException {
+    return NbdDevice.connect(
+        NbdUri.parse(node.uri("m")), NbdClientConfig.DEFAULT.withReadOnly(readOnly), Env.system());
+  }
+
+  @Test
+  void whatCannotBeMeantIsRefusedWithWhatToType() throws Exception {
+    Path open = secret("open", "a long enough secret");
+    Files.setPosixFilePermissions(open, PosixFilePermissions.fromString("rw-r--r--"));
+    Path good = secret("good", "a long enough secret");
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      assertRefused(node.run("target", "create", "disks"), ExitCode.USAGE, "iqn.2026-01");
+      assertRefused(
+          node.run("target", "map", DISKS, "m"), ExitCode.FAILED, "target create " + DISKS);
+      done(node.run("target", "create", "IQN.2026-01.com.Example:disks"));
+      assertRefused(node.run("target", "create", DISKS), ExitCode.FAILED, "target list shows it");
+      assertRefused(node.run("target", "map", DISKS, "x"), ExitCode.FAILED, "this node has m");
+      assertRefused(
+          node.run("target", "map", DISKS, "m", "--block-size", 1024), ExitCode.USAGE, "4096");
+      assertRefused(node.run("target", "map", DISKS, "m", "--lun", 256), ExitCode.USAGE, "255");
+      assertRefused(
+          node.run("target", "map", DISKS, "m", "--thin", "--thick"), ExitCode.USAGE, "--thick");
+      assertRefused(node.run("target", "unmap", DISKS, 0), ExitCode.FAILED, "no LUN 0");
+      assertRefused(node.run("target", "allow", DISKS, "host1"), ExitCode.USAGE, "iSCSI name");
+      assertRefused(
+          node.run("target", "allow", DISKS, HOST, "--chap-user", "u"),
+          ExitCode.USAGE,
+          "--chap-secret-file");
+      assertRefused(allow(node, open), ExitCode.FAILED, "chmod 600 " + open);
+      assertRefused(allow(node, secret("short", "elevenbytes")), ExitCode.FAILED, "12");
+      assertRefused(
+          allow(node, directory.resolve("none")), ExitCode.FAILED, "write the secret of CHAP user");
+      assertRefused(
+          allow(node, good, "--mutual-user", "t", "--mutual-secret-file", good),
+          ExitCode.FAILED,
+          "the same");
+      assertThat(only(node).path("initiators")).isEmpty();
+      assertRefused(node.run("target", "deny", DISKS, HOST), ExitCode.FAILED, "nobody");
+    }
+  }
+
+  private static Cli.Run allow(NodeRig node, Path secret, Object... more) {
+    Object[] words = {
+      "target", "allow", DISKS, HOST, "--chap-user", "u", "--chap-secret-file", secret
+    };
+    Object[] all = Arrays.copyOf(words, words.length + more.length);
+    System.arraycopy(more, 0, all, words.length, more.length);
+    return node.run(all);
+  }
+
+  @Test
+  void whoIsLetInWithAllOthersCannotBeKeptOutAlone() throws Exception {
+    try (NodeRig node = NodeRig.start(directory)) {
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "allow", DISKS, "any"));
+      done(node.run("target", "allow", DISKS, HOST));
+      assertRefused(
+          node.run("target", "deny", DISKS, HOST),
+          ExitCode.FAILED,
+          "target deny " + DISKS + " any");
+      done(node.run("target", "deny", DISKS, "any"));
+      done(node.run("target", "deny", DISKS, HOST));
+      assertThat(only(node).path("initiators")).isEmpty();
+      done(node.run("target", "delete", DISKS));
+      assertThat(node.run("target", "list", "--json").json().path("targets")).isEmpty();
+    }
+  }
+
+  @Test
+  void aNodeOpensNoPortalThatNobodyCouldMean() {
+    for (String address : List.of("", " ", "unix:/tmp/x", "10.0.0.7:x", "10.0.0.7:99999")) {
+      assertRefused(
+          Cli.run("node", "--name", "n1", "--iscsi", address), ExitCode.USAGE, "--iscsi takes");
+    }
+  }
+
+  @Test
+  void aNodeWithoutRoomForASessionDoesNotStart() {
+    assertRefused(
+        Cli.run("node", "--name", "n1", "--iscsi-sessions", "0", "--check"),
+        ExitCode.USAGE,
+        "--iscsi-sessions takes a number above 0");
+  }
+}
