@@ -19,30 +19,14 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /** The way of a node into the cluster, which can be given up while it waits for others. */
-final class ClusterEntry {
+record ClusterEntry(
+    ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
   private static final System.Logger LOG = System.getLogger(ClusterEntry.class.getName());
   private static final int LOOK_MILLIS = 100;
-
-  private final ClusterConfig config;
-  private final ZooKeeperOptions servers;
-  private final ClusterNode.Self self;
-  private final Env env;
-
-  ClusterEntry(ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
-    this.config = config;
-    this.servers = servers;
-    this.self = self;
-    this.env = env;
-  }
-
-  /** What is done with a result that came too late. */
-  @FunctionalInterface
-  private interface Disposal<T> {
-    void dispose(T late);
-  }
 
   /** The number that goes with this node's name. */
   NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
@@ -147,7 +131,7 @@ final class ClusterEntry {
     }
   }
 
-  private <T> T await(Await.Task<T> step, BooleanSupplier unwanted, Disposal<T> disposal)
+  private <T> T await(Await.Task<T> step, BooleanSupplier unwanted, Consumer<T> disposal)
       throws IOException {
     Executor io = env.io();
     CompletableFuture<T> result = Await.start(io, step);
@@ -159,7 +143,7 @@ final class ClusterEntry {
         return Await.joined(result);
       }
       if (unwanted.getAsBoolean()) {
-        var _ = result.thenAcceptAsync(disposal::dispose, io);
+        var _ = result.thenAcceptAsync(disposal, io);
         throw new InterruptedIOException(
             "node %s was told to stop before it was in cluster %s"
                 .formatted(config.node(), config.cluster()));

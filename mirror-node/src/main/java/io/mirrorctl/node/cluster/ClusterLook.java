@@ -114,7 +114,7 @@ public record ClusterLook(
                 diagnostics.peers().stream()
                     .collect(groupingBy(Diagnostics.Peer::state, TreeMap::new, counting())),
                 diagnostics.peers().stream().map(peer -> names.apply(peer.node().node())).toList(),
-                Roster.use(diagnostics))));
+                ClusterMembers.use(diagnostics))));
   }
 
   /** A lease is renewed four times in its length; a node that has missed two is silent. */

@@ -1,7 +1,5 @@
 package io.mirrorctl.node.cluster;
 
-import static java.util.stream.Collectors.toSet;
-
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -23,7 +21,6 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.locks.ReentrantLock;
@@ -194,10 +191,14 @@ public final class ClusterSeat implements Closeable {
     }
   }
 
-  /** Begins to come back whenever the incarnation is over. */
-  public void keep(Tenant tenant) {
+  /**
+   * Begins to come back whenever the incarnation is over.
+   *
+   * @param tenants each after what it needs
+   */
+  public void keep(List<Tenant> tenants) {
     keeper =
-        CompletableFuture.runAsync(() -> keepOn(tenant), env.io())
+        CompletableFuture.runAsync(() -> keepOn(tenants), env.io())
             .exceptionally(e -> {
               LOG.log(
                   Level.ERROR,
@@ -207,7 +208,7 @@ public final class ClusterSeat implements Closeable {
             });
   }
 
-  private void keepOn(Tenant tenant) {
+  private void keepOn(List<Tenant> tenants) {
     boolean on = true;
     while (on && place instanceof Place.In(ClusterNode node, Life life)) {
       CompletableFuture.anyOf(life.halted(), closing).join();
@@ -217,9 +218,9 @@ public final class ClusterSeat implements Closeable {
       String reason = life.halted().join();
       place = new Place.Out(reason, env.millis());
       tell(ClusterEvent.halted(config.node(), reason));
-      tenant.halted(reason);
+      tenants.reversed().forEach(tenant -> tenant.halted(reason));
       close(node);
-      on = comeBack(tenant, life.hasLost());
+      on = comeBack(tenants, life.hasLost());
     }
   }
 
@@ -230,7 +231,7 @@ public final class ClusterSeat implements Closeable {
   }
 
   /** False if it is closed before. */
-  private boolean comeBack(Tenant tenant, boolean lost) {
+  private boolean comeBack(List<Tenant> tenants, boolean lost) {
     Optional<Incarnations.Joined> next = incarnations.next(lost, closing);
     if (next.isEmpty() || !admit(next.get())) {
       return false;
@@ -238,7 +239,7 @@ public final class ClusterSeat implements Closeable {
     String how = "is back in the cluster as a new incarnation";
     LOG.log(Level.WARNING, "node {0} {1}", config.node(), how);
     tell(ClusterEvent.rejoined(config.node(), how));
-    tenant.rejoined(next.get().node());
+    tenants.forEach(tenant -> tenant.rejoined(next.get().node()));
     return true;
   }
 
@@ -282,10 +283,14 @@ public final class ClusterSeat implements Closeable {
    * @throws CommandException if the node is not in the cluster now, saying why
    */
   public ClusterNode node() throws CommandException {
-    return switch (place) {
-      case Place.In(ClusterNode node, Life life) when !life.halted().isDone() -> node;
-      case Place.In(var _, Life life) -> throw out(life.halted().join());
-      case Place.Out(String reason, var _) -> throw out(reason);
+    return switch (now()) {
+      case Place.In(ClusterNode node, var _) -> node;
+
+      case Place.Out(String reason, var _) ->
+          throw new CommandException(
+              ExitCode.FAILED,
+              "node %s is out of cluster %s and tries to come back: %s"
+                  .formatted(config.node(), config.cluster(), reason));
       case Place.Stopping _ ->
           throw new CommandException(
               ExitCode.FAILED,
@@ -299,11 +304,12 @@ public final class ClusterSeat implements Closeable {
     };
   }
 
-  private CommandException out(String reason) {
-    return new CommandException(
-        ExitCode.FAILED,
-        "node %s is out of cluster %s and tries to come back: %s"
-            .formatted(config.node(), config.cluster(), reason));
+  /** An incarnation that is over counts as out at once, before its keeper has noticed. */
+  private Place now() {
+    Place now = place;
+    return now instanceof Place.In(var _, Life life) && life.halted().isDone()
+        ? new Place.Out(life.halted().join(), env.millis())
+        : now;
   }
 
   private Optional<Store> store() {
@@ -319,17 +325,17 @@ public final class ClusterSeat implements Closeable {
 
   /** The nodes that are in the cluster. */
   public ClusterMembers members() throws IOException {
-    return switch (place) {
-      case Place.In(ClusterNode node, Life life) when !life.halted().isDone() ->
-          Roster.of(
+    return switch (now()) {
+      case Place.In(ClusterNode node, var _) ->
+          ClusterMembers.of(
               config,
               Await.answer(node.membership().diagnostics(), "the members"),
               node.arrays(),
               this::nameOf);
-      case Place.In(var _, Life life) -> Roster.without(config, life.halted().join());
-      case Place.Out(String reason, var _) -> Roster.without(config, reason);
-      case Place.Stopping _ -> Roster.without(config, STOPPING);
-      case Place.Left _ -> Roster.without(config, "it has left");
+
+      case Place.Out(String reason, var _) -> ClusterMembers.without(config, reason);
+      case Place.Stopping _ -> ClusterMembers.without(config, STOPPING);
+      case Place.Left _ -> ClusterMembers.without(config, "it has left");
     };
   }
 
@@ -339,25 +345,9 @@ public final class ClusterSeat implements Closeable {
    * @throws IOException if ZooKeeper does not say, after some seconds at most
    */
   public List<AwayNode> away() throws IOException {
-    if (!(place instanceof Place.In(ClusterNode node, var _))) {
-      return List.of();
-    }
-    Store store = node.membership().store();
-    NodeNumbers known = NodeNames.read(store, LOOK_LIMIT);
-    LastSeen seen = Farewell.seen(store, LOOK_LIMIT);
-    Set<Integer> there =
-        Await.answer(node.membership().diagnostics(), LOOK_LIMIT, "the members").peers().stream()
-            .map(peer -> peer.node().node())
-            .collect(toSet());
-    return known.names().entrySet().stream()
-        .filter(named -> !there.contains(named.getKey()))
-        .map(named ->
-            new AwayNode(
-                named.getValue(),
-                named.getKey(),
-                seen.of(named.getKey()),
-                seen.isLost(named.getKey())))
-        .toList();
+    return place instanceof Place.In(ClusterNode node, var _)
+        ? Farewell.away(node.membership())
+        : List.of();
   }
 
   /**
@@ -366,15 +356,15 @@ public final class ClusterSeat implements Closeable {
    * @throws IOException if its own parts do not say, after some seconds at most
    */
   public ClusterLook look() throws IOException {
-    return switch (place) {
-      case Place.In(ClusterNode node, Life life) when !life.halted().isDone() ->
+    return switch (now()) {
+      case Place.In(ClusterNode node, Life life) ->
           ClusterLook.in(
               cluster(),
               zookeeper(),
               life.hold(),
               Await.answer(node.membership().diagnostics(), LOOK_LIMIT, "the members"),
               this::nameOf);
-      case Place.In(var _, Life life) -> out(life.halted().join(), 0, true);
+
       case Place.Out(String reason, long since) -> out(reason, env.millis() - since, true);
       case Place.Stopping(var _, long since) -> out(STOPPING, env.millis() - since, false);
       case Place.Left(long since) -> out("it has left", env.millis() - since, false);

@@ -1,8 +1,11 @@
 package io.mirrorctl.node.cluster;
 
+import static java.util.stream.Collectors.toSet;
+
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
@@ -74,11 +77,31 @@ record Farewell(Store store, int own, InstantSource clock) {
 
   /** Nobody waits for the return of a dead node any more; false if nobody did. */
   boolean giveUp(int number) throws IOException {
-    boolean lost = seen(store, LIMIT).isLost(number);
+    boolean lost = seen(store).isLost(number);
     if (lost) {
       keep(seen -> seen.withGivenUp(number));
     }
     return lost;
+  }
+
+  /** The nodes that have a name and are not in the cluster. */
+  static List<AwayNode> away(Membership membership) throws IOException {
+    Store store = membership.store();
+    NodeNumbers known = NodeNames.read(store, LIMIT);
+    LastSeen seen = seen(store);
+    Set<Integer> there =
+        Await.answer(membership.diagnostics(), LIMIT, "the members").peers().stream()
+            .map(peer -> peer.node().node())
+            .collect(toSet());
+    return known.names().entrySet().stream()
+        .filter(named -> !there.contains(named.getKey()))
+        .map(named ->
+            new AwayNode(
+                named.getValue(),
+                named.getKey(),
+                seen.of(named.getKey()),
+                seen.isLost(named.getKey())))
+        .toList();
   }
 
   private void keep(UnaryOperator<LastSeen> change) throws IOException {
@@ -100,8 +123,8 @@ record Farewell(Store store, int own, InstantSource clock) {
   }
 
   /** What is kept. */
-  static LastSeen seen(Store store, Duration limit) throws IOException {
-    Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), limit, WHAT);
+  private static LastSeen seen(Store store) throws IOException {
+    Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
     return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;
   }
 

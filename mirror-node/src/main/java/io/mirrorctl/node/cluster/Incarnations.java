@@ -3,6 +3,7 @@ package io.mirrorctl.node.cluster;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
@@ -11,6 +12,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
+import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -169,8 +171,7 @@ final class Incarnations {
     try {
       life.joined();
       checkNumber(node);
-      ClusterRules.tell(
-          config, Await.answer(node.membership().diagnostics(), "the cluster's rules"), names::of);
+      logRules(Await.answer(node.membership().diagnostics(), "the cluster's rules"));
     } catch (IOException e) {
       leaveAtOnce(node);
       throw failed(life, life.halted().isDone() ? new IOException(life.halted().join(), e) : e);
@@ -204,6 +205,52 @@ final class Incarnations {
     if (!owner.equals(config.node())) {
       throw new IOException(
           "number %d went to node %s before this one was in; try again".formatted(number, owner));
+    }
+  }
+
+  /** Logs where the rules of the cluster override the node's configuration. */
+  private void logRules(Diagnostics joined) {
+    logTimeout(joined.sessionTimeout());
+    logFencing(FencingReport.of(joined, names::of));
+    QuorumReport.of(joined, names::of)
+        .trouble()
+        .ifPresent(
+            trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
+  }
+
+  private void logTimeout(Duration granted) {
+    long counts = granted.toMillis();
+    LOG.log(
+        Level.INFO,
+        "node {0}: the session timeout is {1} ms",
+        config.node(),
+        Long.toString(counts));
+    Optional<Duration> wanted = config.sessionTimeout();
+    // a tick more or less is what rounding makes of it
+    if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
+      LOG.log(
+          Level.WARNING,
+          "node {0}: the session timeout is {1} ms, not {2} ms as asked for: that of the cluster counts,"
+              + " within the limits of ZooKeeper",
+          config.node(),
+          Long.toString(counts),
+          Long.toString(wanted.get().toMillis()));
+    }
+  }
+
+  private void logFencing(FencingReport fencing) {
+    if (fencing.required() && config.fence().isEmpty()) {
+      LOG.log(
+          Level.WARNING,
+          "node {0} has no --fence; fencing in cluster {1}: {2}",
+          config.node(),
+          config.cluster(),
+          fencing.text());
+    } else {
+      fencing
+          .trouble()
+          .ifPresent(
+              trouble -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), trouble));
     }
   }
 

@@ -118,7 +118,7 @@ final class Life implements ClusterNode.Listener {
   public void unfenced(Incarnation node, String why) {
     sequence.execute(() -> {
       String name = names.apply(node.node());
-      String advice = Roster.vouching(name);
+      String advice = ClusterMembers.vouching(name);
       if (!joined) {
         unfenced.add(name);
         advice += " on a node that is up";

@@ -21,23 +21,11 @@ import java.util.TreeSet;
 import java.util.function.Function;
 
 /** Finds a node's number by its name, or takes one for it. Blocks. */
-final class NodeNumberAssignment {
+record NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
   private static final String WHAT = "the node's number";
-
-  private final Store store;
-  private final String name;
-  private final OptionalInt wanted;
-  private final InstantSource clock;
 
   /** A name and its number, with those of all others. */
   record Claimed(int number, NodeNumbers numbers) {}
-
-  NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
-    this.store = store;
-    this.name = name;
-    this.wanted = wanted;
-    this.clock = clock;
-  }
 
   Claimed run() throws IOException {
     while (true) {

@@ -2,13 +2,11 @@ package io.mirrorctl.node.cluster;
 
 import java.io.IOException;
 
-/**
- * The node lost its session, or was ejected, before it was in its cluster: another try may succeed.
- */
+/** The node lost its session, or was ejected, before it served: another try may succeed. */
 public final class PutOutException extends IOException {
   private static final long serialVersionUID = 1L;
 
-  PutOutException(String message, Throwable cause) {
+  public PutOutException(String message, Throwable cause) {
     super(message, cause);
   }
 }

@@ -117,11 +117,8 @@ final class AnnouncedDisks {
     var begun = new Announced(announcement, env.millis());
     waiting.add(begun);
     events.tell(
-        NodeEvent.diskAnnounced(
-            env.wallClock().instant(),
-            announcement.array(),
-            announcement.disk(),
-            announcement.device()));
+        Events.diskAnnounced(
+            events.now(), announcement.array(), announcement.disk(), announcement.device()));
     return begun;
   }
 

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Predicate;
 
 /** The chains of one array: see {@link WaitChains}. Used once. */
 final class ArrayChains {
@@ -18,10 +19,10 @@ final class ArrayChains {
   private static final int DEEPEST = 4;
 
   private final WaitSources.OfArray array;
-  private final WaitChains node;
+  private final NodeChains node;
   private final List<ArrayLocks.Entry> locks;
 
-  ArrayChains(WaitSources.OfArray array, WaitChains node) {
+  ArrayChains(WaitSources.OfArray array, NodeChains node) {
     this.array = array;
     this.node = node;
     this.locks =
@@ -223,19 +224,15 @@ final class ArrayChains {
 
   // the locks
 
-  private interface Filter {
-    boolean takes(ArrayLocks.Entry lock);
-  }
-
   private List<Waiter> ownWaits() {
     int own = array.shared().map(WaitSources.Shared::slot).orElse(-1);
     return waits(lock -> lock.slot() == own);
   }
 
-  private List<Waiter> waits(Filter filter) {
+  private List<Waiter> waits(Predicate<ArrayLocks.Entry> filter) {
     return locks.stream()
         .filter(ArrayChains::isWait)
-        .filter(filter::takes)
+        .filter(filter)
         .map(lock -> wait(lock, new HashSet<>()))
         .toList();
   }

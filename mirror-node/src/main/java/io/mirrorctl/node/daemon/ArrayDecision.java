@@ -77,6 +77,12 @@ final class ArrayDecision {
     return disks;
   }
 
+  /** The request with these disks. */
+  NodeRequest.Assemble request() {
+    return new NodeRequest.Assemble(
+        name, disks, request.run(), request.readOnly(), request.force(), request.coherent());
+  }
+
   /** What people should know about the choice. */
   List<String> notices() {
     return List.copyOf(notices);

@@ -1,16 +1,9 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
-import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.Checksums;
-import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.MdUuid;
 import java.util.List;
-import java.util.Locale;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.stream.Stream;
 
 /**
  * An array as {@code detail} shows it; the names are the keys of its JSON.
@@ -135,80 +128,4 @@ public record ArrayDetail(
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
-
-  /**
-   * An array as it is now.
-   *
-   * @param gap what its node's configuration lacks to find it so again
-   */
-  static ArrayDetail of(NodeArray array, SlotNames slots, Optional<String> gap) {
-    ArrayStatus status = array.status();
-    Optional<SyncState> sync = slots.sync(array);
-    Optional<Checksums.Status> checksums = array.mirror().checksums().status();
-    return new ArrayDetail(
-        array.name(),
-        status.setName(),
-        MdUuid.format(status.uuid()),
-        "raid1",
-        status.sizeSectors() * SectorRange.SECTOR_BYTES,
-        state(status, sync),
-        status.readOnly(),
-        status.events(),
-        status.raidDisks(),
-        status.logicalBlockBytes(),
-        new Bitmap(status.bitmapKind().name().toLowerCase(Locale.ROOT), status.bitmapChunkBytes()),
-        status.members().stream().map(member -> member(member, checksums)).toList(),
-        slots.of(array),
-        sync,
-        Stream.of(
-                array.notices().stream(),
-                array.namesake().stream(),
-                gap.stream(),
-                DiskIoReport.ofProcess().notice().stream())
-            .flatMap(notice -> notice)
-            .toList(),
-        checksums.map(on ->
-            new ChecksumState(
-                on.coveredBytes(),
-                array.shared().isPresent() ? "none" : on.verify().name().toLowerCase(Locale.ROOT),
-                on.unresolvedBlocks())));
-  }
-
-  private static Member member(
-      ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
-    return new Member(
-        member.state().receives() ? member.role() : -1,
-        member.disk(),
-        member.state().word(),
-        member.readErrors(),
-        member.badSectors() * SectorRange.SECTOR_BYTES,
-        member.writeMostly(),
-        member.state() instanceof MemberState.Faulty faulty
-            ? Optional.of(faulty.cause())
-            : Optional.empty(),
-        checksums.map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L)).orElse(0L));
-  }
-
-  /**
-   * One word for the array: the worst that is true.
-   *
-   * @param sync what this node or another one copies
-   */
-  static String state(ArrayStatus status, Optional<SyncState> sync) {
-    List<MemberState> states =
-        status.members().stream().map(ArrayStatus.MemberStatus::state).toList();
-    if (states.stream().noneMatch(MemberState.InSync.class::isInstance)) {
-      return "failed";
-    }
-    if (states.stream().anyMatch(MemberState.Recovering.class::isInstance)) {
-      return "recovering";
-    }
-    if (status.degraded()) {
-      return "degraded";
-    }
-    if (status.neededChunks() > 0 || sync.filter(one -> one.work().equals("resync")).isPresent()) {
-      return "resyncing";
-    }
-    return status.dirtyChunks() > 0 ? "active" : "clean";
-  }
 }

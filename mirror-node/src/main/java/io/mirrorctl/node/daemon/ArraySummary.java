@@ -2,9 +2,6 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.block.SectorRange;
 import java.util.List;
 import java.util.Optional;
 
@@ -35,28 +32,6 @@ public record ArraySummary(
   /** States of an array that clients of this node cannot use; {@code waiting} has no members. */
   private static final ImmutableSet<String> OUT_OF_USE =
       ImmutableSet.of("failed", "halted", "path-lost");
-
-  static ArraySummary of(NodeArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
-    ArrayStatus status = array.status();
-    StringBuilder map = new StringBuilder("_".repeat(status.raidDisks()));
-    for (ArrayStatus.MemberStatus member : status.members()) {
-      if (member.state() instanceof MemberState.InSync) {
-        map.setCharAt(member.role(), 'U');
-      }
-    }
-    return new ArraySummary(
-        array.name(),
-        Optional.of(status.setName()),
-        ArrayDetail.state(status, sync),
-        status.readOnly(),
-        status.sizeSectors() * SectorRange.SECTOR_BYTES,
-        status.raidDisks(),
-        (int) map.chars().filter(c -> c == 'U').count(),
-        map.toString(),
-        slots,
-        sync,
-        array.namesake());
-  }
 
   /** An array that the node is to have, and of which it knows no more. */
   static ArraySummary waiting(String name) {

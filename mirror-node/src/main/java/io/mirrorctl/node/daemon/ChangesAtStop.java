@@ -11,21 +11,13 @@ import io.mirrorctl.node.targets.KnownTargets;
 import java.io.IOException;
 import java.util.Locale;
 import java.util.Optional;
-import java.util.UUID;
 
 /**
  * Changes that an array can get only when it is stopped: of its kind of bitmap, which decides which
  * nodes may use the array, and of its logical blocks, on which clients rely. Nobody else has it in
  * use meanwhile, and it is taken into use anew. Threading: any thread.
  */
-record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
-
-  /** Which arrays initiators use. */
-  @FunctionalInterface
-  interface Luns {
-    /** Empty if it is no LUN. */
-    Optional<KnownTargets.Use> use(UUID array) throws IOException;
-  }
+record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
 
   /** Returns the array as it is in use then. */
   NodeArray change(NodeArray array, NodeRequest.ChangeBitmap request)
@@ -34,20 +26,16 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
     if (isSo(array, next)) {
       return array;
     }
-    try {
-      NodeArray now = array;
-      if (kind(array) != BitmapKind.NONE) {
-        now = changeBitmap(array, NextBitmap.NONE);
-        checkAlone(now, "bitmap");
-        if (kind(now) != BitmapKind.NONE) {
-          throw ArrayException.refused(
-              "another node has taken it into use meanwhile; its bitmap is as it was");
-        }
+    NodeArray now = array;
+    if (kind(array) != BitmapKind.NONE) {
+      now = changeBitmap(array, NextBitmap.NONE);
+      checkAlone(now, "bitmap");
+      if (kind(now) != BitmapKind.NONE) {
+        throw ArrayException.refused(
+            "another node has taken it into use meanwhile; its bitmap is as it was");
       }
-      return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
-    } catch (ArrayException e) {
-      throw e.about(array.name());
     }
+    return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
   }
 
   /** Returns the array as it is in use then. */
@@ -73,22 +61,18 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
   }
 
   private int checked(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
-    try {
-      checkAlone(array, "logical blocks");
-      if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
-        throw ArrayException.failed( // it would not come back by itself
-            "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
-                .formatted(slots.self()));
-      }
-      array.mirror().checkLogicalBlockSize(request.bytes());
-      if (request.bytes() != array.status().logicalBlockBytes()) {
-        checkNoLun(array);
-        checkNotAttached(array);
-      }
-      return request.bytes();
-    } catch (ArrayException e) {
-      throw e.about(array.name());
+    checkAlone(array, "logical blocks");
+    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
+      throw ArrayException.failed( // it would not come back by itself
+          "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
+              .formatted(slots.self()));
     }
+    array.mirror().checkLogicalBlockSize(request.bytes());
+    if (request.bytes() != array.status().logicalBlockBytes()) {
+      checkNoLun(array);
+      checkNotAttached(array);
+    }
+    return request.bytes();
   }
 
   /** What {@link #change} would do; fails as it would. */
@@ -101,23 +85,19 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
   }
 
   private NextBitmap checked(NodeArray array, NodeRequest.ChangeBitmap request) throws IOException {
-    try {
-      checkAlone(array, "bitmap");
-      NextBitmap next = next(array, request);
-      if (!isSo(array, next)) {
-        checkNoInitiators(array);
-        if (next.kind() == BitmapKind.CLUSTERED) {
-          arrays.checkShareable(array, request.force());
-        }
-        array.mirror().checkBitmap(next);
-        if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
-          checkNotAttached(array); // its last host is recorded elsewhere after the change
-        }
+    checkAlone(array, "bitmap");
+    NextBitmap next = next(array, request);
+    if (!isSo(array, next)) {
+      checkNoInitiators(array);
+      if (next.kind() == BitmapKind.CLUSTERED) {
+        arrays.checkShareable(array, request.force());
       }
-      return next;
-    } catch (ArrayException e) {
-      throw e.about(array.name());
+      array.mirror().checkBitmap(next);
+      if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
+        checkNotAttached(array); // its last host is recorded elsewhere after the change
+      }
     }
+    return next;
   }
 
   private NodeArray changeBitmap(NodeArray array, NextBitmap next)
@@ -172,7 +152,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
 
   /** Initiators take a disk that is away for a broken one. */
   private void checkNoInitiators(NodeArray array) throws IOException {
-    Optional<KnownTargets.Use> lun = luns.use(array.uuid());
+    Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
       throw ArrayException.refused(
           "it has to be stopped for that, and is %s, which %s may be using; log out there first"
@@ -182,7 +162,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, Luns luns) {
 
   /** Its blocks are those of the array as it was mapped. */
   private void checkNoLun(NodeArray array) throws IOException {
-    Optional<KnownTargets.Use> lun = luns.use(array.uuid());
+    Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent()) {
       throw ArrayException.refused(
           "it is %s, whose blocks stay as they are; run mirrorctl target unmap %s %d first, and map it again afterwards"

@@ -27,12 +27,7 @@ record ChecksumChanges(SlotNames slots) {
 
   /** What {@link #change} would do; fails as it would. */
   String wouldChange(NodeArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> next;
-    try {
-      next = checked(array, request);
-    } catch (ArrayException e) {
-      throw e.about(array.name());
-    }
+    Optional<Checksums.Verify> next = checked(array, request);
     if (next.equals(now(array))) {
       return array.name() + " would stay as it is";
     }
@@ -56,11 +51,7 @@ record ChecksumChanges(SlotNames slots) {
             && request.sizeBytes().isPresent()
             && DiskCommands.sectors(array, request) != array.status().sizeSectors();
     if (moves) {
-      try {
-        checkAlone(array, "it has checksums, so its size can change");
-      } catch (ArrayException e) {
-        throw e.about(array.name());
-      }
+      checkAlone(array, "it has checksums, so its size can change");
     }
     return moves;
   }

@@ -16,7 +16,7 @@ import java.util.concurrent.TimeUnit;
 import tools.jackson.core.JacksonException;
 
 /** One client of the control socket: one request, and what is said to it. */
-final class ControlConnection implements Runnable, NodeService.Listener {
+final class ControlConnection implements Runnable, ControlServer.Listener {
   /** How the answer to a request begins that only later releases know; so it does in the first. */
   static final String UNKNOWN = "this is no request that a node of this release knows";
 
@@ -28,16 +28,10 @@ final class ControlConnection implements Runnable, NodeService.Listener {
   private static final byte[] HEARTBEAT = {'\n'};
 
   private final SocketChannel client;
-  private final Service service;
+  private final ControlServer.Service service;
   private final Env env;
 
-  /** Does what is asked. */
-  interface Service {
-    Object serve(NodeRequest<?> request, NodeService.Listener listener)
-        throws IOException, InterruptedException;
-  }
-
-  ControlConnection(SocketChannel client, Service service, Env env) {
+  ControlConnection(SocketChannel client, ControlServer.Service service, Env env) {
     this.client = client;
     this.service = service;
     this.env = env;

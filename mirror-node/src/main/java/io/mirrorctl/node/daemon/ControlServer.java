@@ -24,12 +24,35 @@ final class ControlServer implements Closeable {
   private static final Duration ACCEPT_PAUSE = Duration.ofMillis(100);
 
   private final ControlSocket socket;
-  private final NodeService service;
+  private final Service service;
   private final Env env;
   private final Set<ControlConnection> connections = ConcurrentHashMap.newKeySet();
   private volatile boolean closed;
 
-  ControlServer(ControlSocket socket, NodeService service, Env env) {
+  /** Does what is asked. */
+  interface Service {
+    Object serve(NodeRequest<?> request, Listener listener)
+        throws IOException, InterruptedException;
+  }
+
+  /** Where progress goes. It throws if nobody is there any more, and the request ends then. */
+  interface Listener {
+    Listener NOBODY =
+        new Listener() {
+          @Override
+          public void progress(Object value) {}
+
+          @Override
+          public void heartbeat() {}
+        };
+
+    void progress(Object value) throws IOException;
+
+    /** Only shows that the node lives, and finds out whether the client does. */
+    void heartbeat() throws IOException;
+  }
+
+  ControlServer(ControlSocket socket, Service service, Env env) {
     this.socket = socket;
     this.service = service;
     this.env = env;
@@ -76,7 +99,7 @@ final class ControlServer implements Closeable {
       }
     }
     ControlConnection connection =
-        new ControlConnection(client, full ? ControlServer::refuse : service::serve, env);
+        new ControlConnection(client, full ? ControlServer::refuse : service, env);
     connections.add(connection);
     try {
       env.io()
@@ -97,8 +120,7 @@ final class ControlServer implements Closeable {
     }
   }
 
-  private static Object refuse(NodeRequest<?> request, NodeService.Listener listener)
-      throws IOException {
+  private static Object refuse(NodeRequest<?> request, Listener listener) throws IOException {
     throw ArrayException.failed(
         "the node serves %d commands already, and no more at a time; try again when some have ended"
             .formatted(MOST_CLIENTS));

@@ -27,20 +27,16 @@ final class DiskCommands {
   private final Env env;
 
   DiskCommands(
-      SlotNames slots,
-      NodeArrays arrays,
-      ChangesAtStop.Luns luns,
-      AnnouncedDisks announcements,
-      Env env) {
+      SlotNames slots, NodeArrays arrays, NodeIscsi iscsi, AnnouncedDisks announcements, Env env) {
     this.slots = slots;
     this.arrays = arrays;
-    this.atStop = new ChangesAtStop(slots, arrays, luns);
+    this.atStop = new ChangesAtStop(slots, arrays, iscsi);
     this.checksums = new ChecksumChanges(slots);
     this.announcements = announcements;
     this.env = env;
   }
 
-  NodeArray add(NodeRequest.Add request, NodeService.Listener listener)
+  NodeArray add(NodeRequest.Add request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
     checkStranger(array, request.disk());
@@ -52,7 +48,7 @@ final class DiskCommands {
         (shared, disk) -> shared.add(disk, request.force(), patience(array, disk, listener)));
   }
 
-  NodeArray reAdd(NodeRequest.ReAdd request, NodeService.Listener listener)
+  NodeArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
     if (array.has(request.disk())) {
@@ -66,7 +62,7 @@ final class DiskCommands {
         (shared, disk) -> shared.reAdd(disk, patience(array, disk, listener)));
   }
 
-  NodeArray replace(NodeRequest.Replace request, NodeService.Listener listener)
+  NodeArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
     if (array.has(request.with())) {
@@ -132,12 +128,12 @@ final class DiskCommands {
 
   NodeArray changeBitmap(NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
-    return atStop.change(changeable(request.array()), request);
+    return about(request.array(), array -> atStop.change(array, request));
   }
 
   NodeArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
-    return atStop.change(changeable(request.array()), request);
+    return about(request.array(), array -> atStop.change(array, request));
   }
 
   NodeArray changeChecksums(NodeRequest.ChangeChecksums request)
@@ -158,23 +154,38 @@ final class DiskCommands {
   }
 
   /** What a change would do. */
-  String dryRun(NodeRequest<?> change) throws IOException {
+  String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
     var run = new DryRuns(arrays);
     return switch (change) {
       case NodeRequest.Add r -> {
-        NodeArray array = changeable(r.array());
-        checkStranger(array, r.disk());
-        yield run.add(array, r);
+        checkStranger(changeable(r.array()), r.disk());
+        yield about(r.array(), array -> run.add(array, r));
       }
-      case NodeRequest.ReAdd r -> run.reAdd(changeable(r.array()), r);
-      case NodeRequest.Remove r -> run.remove(changeable(r.array()), r);
-      case NodeRequest.Replace r -> run.replace(changeable(r.array()), r);
-      case NodeRequest.Grow r -> wouldGrow(changeable(r.array()), r);
-      case NodeRequest.ChangeBitmap r -> atStop.wouldChange(changeable(r.array()), r);
-      case NodeRequest.ChangeLogicalBlocks r -> atStop.wouldChange(changeable(r.array()), r);
-      case NodeRequest.ChangeChecksums r -> checksums.wouldChange(changeable(r.array()), r);
+      case NodeRequest.ReAdd r -> about(r.array(), array -> run.reAdd(array, r));
+      case NodeRequest.Remove r -> about(r.array(), array -> run.remove(array, r));
+      case NodeRequest.Replace r -> about(r.array(), array -> run.replace(array, r));
+      case NodeRequest.Grow r -> about(r.array(), array -> wouldGrow(array, r));
+      case NodeRequest.ChangeBitmap r -> about(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeLogicalBlocks r ->
+          about(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeChecksums r ->
+          about(r.array(), array -> checksums.wouldChange(array, r));
       default -> throw new IllegalArgumentException("no dry run of " + change);
     };
+  }
+
+  private interface Work<T> {
+    T on(NodeArray array) throws IOException, InterruptedException;
+  }
+
+  /** Works on a changeable array; refusals begin with its name. */
+  private <T> T about(String name, Work<T> work) throws IOException, InterruptedException {
+    NodeArray array = changeable(name);
+    try {
+      return work.on(array);
+    } catch (ArrayException e) {
+      throw e.about(name);
+    }
   }
 
   private NodeArray changeable(String name) throws ArrayException {
@@ -215,7 +226,12 @@ final class DiskCommands {
     }
   }
 
-  /** Takes a disk over for an array that other nodes have too. */
+  /** Takes a disk over, or throws. */
+  private interface Taker {
+    void take(BlockDevice disk) throws IOException;
+  }
+
+  /** The same for an array that other nodes have too. */
   private interface SharedTaker {
     void take(ClusterArray array, BlockDevice disk) throws IOException;
   }
@@ -225,14 +241,14 @@ final class DiskCommands {
    * go on meanwhile: the array itself refuses what does not fit together.
    */
   private NodeArray give(
-      NodeArray array, String disk, boolean force, NodeArrays.Taker alone, SharedTaker together)
+      NodeArray array, String disk, boolean force, Taker alone, SharedTaker together)
       throws IOException, InterruptedException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.isEmpty()) {
-      return change(array, () -> arrays.give(array, disk, force, alone));
+      return change(array, () -> give(array, disk, force, alone));
     }
     try {
-      arrays.give(array, disk, force, device -> together.take(shared.get(), device));
+      give(array, disk, force, device -> together.take(shared.get(), device));
     } catch (RefusedElsewhere e) {
       throw ArrayException.failed(
           "%s: node %s refused %s: %s; the array is as it was"
@@ -244,8 +260,19 @@ final class DiskCommands {
     return array;
   }
 
+  /** The disk is closed if the array does not take it. */
+  private void give(NodeArray array, String disk, boolean force, Taker taker) throws IOException {
+    BlockDevice device = arrays.openFor(array, disk, force);
+    try {
+      taker.take(device);
+    } catch (IOException | RuntimeException | Error e) {
+      OpenDisks.closeAfter(device, e);
+      throw e;
+    }
+  }
+
   /** As long as the client is there, but not for ever. */
-  private SearchTime patience(NodeArray array, BlockDevice disk, NodeService.Listener listener) {
+  private SearchTime patience(NodeArray array, BlockDevice disk, ControlServer.Listener listener) {
     SearchTime limited = SearchTime.limited(env);
     return unseen -> {
       listener.heartbeat();

@@ -14,7 +14,6 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * What changes would do, in words. They throw what the change would be refused with.
@@ -24,19 +23,18 @@ import java.util.concurrent.atomic.AtomicReference;
 record DryRuns(NodeArrays arrays) {
 
   String add(NodeArray array, NodeRequest.Add request) throws IOException {
-    return entry(
-        array,
-        request.disk(),
-        looked(
-            array, request.disk(), request.force(), (run, disk) -> run.add(disk, request.force())));
+    try (BlockDevice disk = arrays.openFor(array, request.disk(), request.force())) {
+      return entry(array, request.disk(), dryRun(array).add(disk, request.force()));
+    }
   }
 
   String reAdd(NodeArray array, NodeRequest.ReAdd request) throws IOException {
-    DryRun.Entry entry =
-        array.has(request.disk())
-            ? of(array, () -> dryRun(array).reAdd(request.disk()))
-            : looked(array, request.disk(), false, DryRun::reAdd);
-    return entry(array, request.disk(), entry);
+    if (array.has(request.disk())) {
+      return entry(array, request.disk(), dryRun(array).reAdd(request.disk()));
+    }
+    try (BlockDevice disk = arrays.openFor(array, request.disk(), false)) {
+      return entry(array, request.disk(), dryRun(array).reAdd(disk));
+    }
   }
 
   private static String entry(NodeArray array, String disk, DryRun.Entry entry) {
@@ -68,34 +66,18 @@ record DryRuns(NodeArrays arrays) {
 
   String replace(NodeArray array, NodeRequest.Replace request) throws IOException {
     if (array.has(request.with())) {
-      of(
-          array,
-          () -> {
-            dryRun(array).replaceWithSpare(request.disk(), request.with());
-            return request;
-          });
+      dryRun(array).replaceWithSpare(request.disk(), request.with());
     } else {
-      NodeRequest.Replace _ =
-          looked(
-              array,
-              request.with(),
-              request.force(),
-              (run, disk) -> {
-                run.replace(request.disk(), disk, request.force());
-                return request;
-              });
+      try (BlockDevice disk = arrays.openFor(array, request.with(), request.force())) {
+        dryRun(array).replace(request.disk(), disk, request.force());
+      }
     }
     return "%s would be overwritten and filled while %s stays in use, which would become faulty then%s"
         .formatted(request.with(), request.disk(), others(array));
   }
 
   String remove(NodeArray array, NodeRequest.Remove request) throws IOException {
-    of(
-        array,
-        () -> {
-          dryRun(array).remove(request.disk());
-          return request;
-        });
+    dryRun(array).remove(request.disk());
     return "%s would be let go of and closed".formatted(request.disk());
   }
 
@@ -104,22 +86,12 @@ record DryRuns(NodeArrays arrays) {
     ArrayStatus status = array.status();
     if (request.members().isPresent()) {
       int count = request.members().getAsInt();
-      of(
-          array,
-          () -> {
-            dryRun(array).growMembers(count);
-            return request;
-          });
+      dryRun(array).growMembers(count);
       changes.add("%d members instead of %d".formatted(count, status.raidDisks()));
     }
     if (request.sizeBytes().isPresent()) {
       long sectors = DiskCommands.sectors(array, request);
-      of(
-          array,
-          () -> {
-            dryRun(array).growSize(sectors, request.force());
-            return request;
-          });
+      dryRun(array).growSize(sectors, request.force());
       changes.add(
           "%s instead of %s"
               .formatted(
@@ -178,33 +150,6 @@ record DryRuns(NodeArrays arrays) {
 
   private static boolean isMeant(NodeRequest.Eject request, String name, int number) {
     return request.node().equals(name) || request.node().equals(Integer.toString(number));
-  }
-
-  private interface Looker<T> {
-    T look(DryRun run, BlockDevice disk) throws IOException;
-  }
-
-  private <T> T looked(NodeArray array, String disk, boolean force, Looker<T> looker)
-      throws IOException {
-    var seen = new AtomicReference<T>();
-    return of(
-        array,
-        () -> {
-          arrays.look(array, disk, force, device -> seen.set(looker.look(dryRun(array), device)));
-          return seen.get();
-        });
-  }
-
-  private interface Check<T> {
-    T make() throws IOException;
-  }
-
-  private static <T> T of(NodeArray array, Check<T> check) throws IOException {
-    try {
-      return check.make();
-    } catch (ArrayException e) {
-      throw e.about(array.name());
-    }
   }
 
   private static DryRun dryRun(NodeArray array) {

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import java.io.Closeable;
 import java.lang.System.Logger.Level;
+import java.time.Instant;
 import java.time.InstantSource;
 import java.util.ArrayDeque;
 import java.util.Deque;
@@ -45,6 +46,12 @@ final class EventFeed implements AutoCloseable {
     subscriptions.forEach(subscription -> subscription.offer(event));
   }
 
+  /** The same, and writes it to the log of the part that reports it. */
+  void tell(NodeEvent event, System.Logger log, Level level) {
+    log.log(level, "{0}: {1}", event.event(), event.sentence());
+    tell(event);
+  }
+
   /** What happened last, the newest first. */
   List<NodeEvent> last() {
     synchronized (last) {
@@ -52,8 +59,9 @@ final class EventFeed implements AutoCloseable {
     }
   }
 
-  InstantSource clock() {
-    return clock;
+  /** The time for an event. */
+  Instant now() {
+    return clock.instant();
   }
 
   Subscription subscribe() {

@@ -162,6 +162,11 @@ public enum EventKind {
     return BY_NAME.keySet();
   }
 
+  /** Whether the event is of this kind. */
+  boolean matches(NodeEvent event) {
+    return toString().equals(event.event());
+  }
+
   /** How much it matters. */
   public Severity severity() {
     return severity;

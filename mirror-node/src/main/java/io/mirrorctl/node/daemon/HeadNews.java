@@ -50,7 +50,7 @@ final class HeadNews {
         String master = lun.master().get();
         String before = masters.put(lun.array(), master);
         if (before != null && !before.equals(master)) {
-          tell(Level.INFO, NodeEvent.masterChanged(events.clock().instant(), lun.array(), master));
+          events.tell(Events.masterChanged(events.now(), lun.array(), master), LOG, Level.INFO);
         }
       }
     }
@@ -63,7 +63,7 @@ final class HeadNews {
   void lookAtPaths(List<String> nodes) {
     for (String node : nodes) {
       if (!withoutAddress.contains(node)) {
-        tell(Level.WARNING, NodeEvent.onePath(events.clock().instant(), node));
+        events.tell(Events.onePath(events.now(), node), LOG, Level.WARNING);
       }
     }
     withoutAddress = nodes;
@@ -77,7 +77,7 @@ final class HeadNews {
   }
 
   private void look(HeadsStatus.Link link, Optional<String> other) {
-    Instant now = events.clock().instant();
+    Instant now = events.now();
     if (!met.equals(other)) {
       met = other;
       metSince = now;
@@ -85,7 +85,7 @@ final class HeadNews {
     if (link.state().equals("up")) {
       if (unheard.isPresent()) { // there may be another head now
         String node = other.orElse(unheard.get());
-        tell(Level.INFO, NodeEvent.interlinkUp(now, node));
+        events.tell(Events.interlinkUp(now, node), LOG, Level.INFO);
       }
       unheard = Optional.empty();
     } else if (unheard.isEmpty()
@@ -93,14 +93,10 @@ final class HeadNews {
         && link.since().plus(SHORT).isBefore(now)
         && metSince.plus(SHORT).isBefore(now)) {
       unheard = other;
-      tell(
-          Level.WARNING,
-          NodeEvent.interlinkDown(now, other.get(), link.reason().orElse("it does not connect")));
+      events.tell(
+          Events.interlinkDown(now, other.get(), link.reason().orElse("it does not connect")),
+          LOG,
+          Level.WARNING);
     }
-  }
-
-  private void tell(Level level, NodeEvent event) {
-    LOG.log(level, "{0}: {1}", event.event(), event.sentence());
-    events.tell(event);
   }
 }

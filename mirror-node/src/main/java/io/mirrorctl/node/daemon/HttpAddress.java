@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon;
 
 import com.google.common.net.HostAndPort;
 import java.net.InetAddress;
-import java.net.InetSocketAddress;
 import java.net.UnknownHostException;
 
 /**
@@ -47,10 +46,6 @@ public record HttpAddress(String host, int port) {
     } catch (UnknownHostException e) {
       return false; // listening there will fail with a better message
     }
-  }
-
-  InetSocketAddress resolved() throws UnknownHostException {
-    return new InetSocketAddress(InetAddress.getByName(host), port);
   }
 
   @Override

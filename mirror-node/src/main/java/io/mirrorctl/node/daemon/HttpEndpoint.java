@@ -11,6 +11,8 @@ import java.io.ByteArrayOutputStream;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.time.Duration;
@@ -83,7 +85,8 @@ final class HttpEndpoint implements Closeable {
   static HttpEndpoint start(HttpAddress address, Source source, Env env) throws IOException {
     var listener = new ServerSocket();
     try {
-      listener.bind(address.resolved(), BACKLOG);
+      listener.bind(
+          new InetSocketAddress(InetAddress.getByName(address.host()), address.port()), BACKLOG);
     } catch (IOException e) {
       listener.close();
       throw new IOException(

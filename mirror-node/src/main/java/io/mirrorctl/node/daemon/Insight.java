@@ -16,13 +16,11 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.Stream;
 
 /**
  * Reports holders and waiters: what each holds, and what each waits for.
@@ -125,10 +123,8 @@ final class Insight implements AutoCloseable {
 
   /** What waits, and for what: about one array, or about all and the node. */
   List<Waiter> why(Optional<String> name) throws IOException {
-    List<WaitSources.Away> away =
-        Stream.concat(arrays.away().stream(), missing())
-            .filter(gone -> isMeant(gone.array(), name))
-            .toList();
+    List<AbsentArray> away =
+        scans.absent().stream().filter(gone -> isMeant(gone.array(), name)).toList();
     List<NodeArray> all =
         name.isEmpty()
             ? List.copyOf(arrays.all())
@@ -154,14 +150,13 @@ final class Insight implements AutoCloseable {
             seen,
             away,
             commands.all().stream()
-                .filter(
-                    command -> command.array().isEmpty() || isMeant(command.array().get(), name))
+                .filter(command -> command.array.isEmpty() || isMeant(command.array.get(), name))
                 .map(command ->
                     new WaitSources.Command(
-                        command.text(),
-                        command.array(),
-                        command.array().flatMap(this::owing),
-                        command.millis()))
+                        command.text,
+                        command.array,
+                        command.array.flatMap(this::owing),
+                        env.millis() - command.sinceMillis))
                 .toList()));
   }
 
@@ -177,16 +172,6 @@ final class Insight implements AutoCloseable {
     } catch (CommandException e) {
       return Optional.empty(); // the node is out of its cluster, which is reported separately
     }
-  }
-
-  private Stream<WaitSources.Away> missing() {
-    return scans.missing().stream()
-        .map(array ->
-            new WaitSources.Away(
-                array.name(),
-                scans.reason(array.name()).orElse("it was not tried yet"),
-                WaitSources.Away.Cause.NEVER_IN_USE,
-                OptionalLong.empty()));
   }
 
   private static boolean isMeant(String array, Optional<String> name) {

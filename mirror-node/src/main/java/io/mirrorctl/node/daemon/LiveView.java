@@ -59,12 +59,7 @@ final class LiveView {
     this.cluster =
         new CachedAnswer<>(
             new Cluster(Optional.empty(), List.of()), this::look, CLUSTER_MILLIS, env);
-    this.away =
-        new CachedAnswer<>(
-            List.of(),
-            () -> slots.seat().isPresent() ? slots.seat().get().away() : List.of(),
-            AWAY_MILLIS,
-            env);
+    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
     this.waits =
         new CachedAnswer<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
   }
@@ -109,7 +104,7 @@ final class LiveView {
   }
 
   private Shown shown(NodeArray array, List<DirtyMap> dirty) {
-    ArrayDetail detail = ArrayDetail.of(array, slots, Optional.empty());
+    ArrayDetail detail = ArrayReports.detail(array, slots, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
         .mirror()
@@ -147,19 +142,8 @@ final class LiveView {
   }
 
   private List<Absent> absent() {
-    return Stream.concat(
-            arrays.away().stream()
-                .map(gone ->
-                    new Absent(
-                        gone.array(),
-                        gone.cause() == WaitSources.Away.Cause.HALTED ? "halted" : "path-lost",
-                        gone.reason())),
-            scans.missing().stream()
-                .map(array ->
-                    new Absent(
-                        array.name(),
-                        array.state(),
-                        scans.reason(array.name()).orElse("it was not tried yet"))))
+    return scans.absent().stream()
+        .map(gone -> new Absent(gone.array(), gone.cause().state(), gone.reason()))
         .sorted(Comparator.comparing(Absent::name))
         .toList();
   }

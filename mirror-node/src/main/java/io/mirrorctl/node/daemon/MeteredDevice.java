@@ -95,31 +95,13 @@ class MeteredDevice implements BlockDevice {
 
   @Override
   public final void read(long offset, ByteBuffer into) throws IOException {
-    int bytes = into.remaining();
-    int generation = underWay.begin();
-    long began = ticker.read();
-    boolean done = false;
-    try {
-      device.read(offset, into);
-      done = true;
-    } finally {
-      ended(generation, began, done, reads, readBytes, bytes);
-    }
+    count(reads, readBytes, into.remaining(), () -> device.read(offset, into));
   }
 
   @Override
   public final void write(long offset, ByteBuffer from, Set<WriteOption> options)
       throws IOException {
-    int bytes = from.remaining();
-    int generation = underWay.begin();
-    long began = ticker.read();
-    boolean done = false;
-    try {
-      device.write(offset, from, options);
-      done = true;
-    } finally {
-      ended(generation, began, done, writes, writtenBytes, bytes);
-    }
+    count(writes, writtenBytes, from.remaining(), () -> device.write(offset, from, options));
   }
 
   @Override
@@ -173,16 +155,7 @@ class MeteredDevice implements BlockDevice {
 
   @Override
   public final void writeAtomically(long offset, ByteBuffer from) throws IOException {
-    int bytes = from.remaining();
-    int generation = underWay.begin();
-    long began = ticker.read();
-    boolean done = false;
-    try {
-      device.writeAtomically(offset, from);
-      done = true;
-    } finally {
-      ended(generation, began, done, writes, writtenBytes, bytes);
-    }
+    count(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
   }
 
   /** Counted as a write if it was one, else as a read. */
@@ -210,15 +183,7 @@ class MeteredDevice implements BlockDevice {
 
   @Override
   public final void flush() throws IOException {
-    int generation = underWay.begin();
-    long began = ticker.read();
-    boolean done = false;
-    try {
-      device.flush();
-      done = true;
-    } finally {
-      ended(generation, began, done, flushes, writtenBytes, 0);
-    }
+    count(flushes, writtenBytes, 0, device::flush);
   }
 
   @Override
@@ -233,28 +198,29 @@ class MeteredDevice implements BlockDevice {
 
   @Override
   public final void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    int generation = underWay.begin();
-    long began = ticker.read();
-    boolean done = false;
-    try {
-      device.discard(offset, length, options);
-      done = true;
-    } finally {
-      ended(generation, began, done, writes, writtenBytes, length);
-    }
+    count(writes, writtenBytes, length, () -> device.discard(offset, length, options));
   }
 
   @Override
   public final void writeZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {
+    count(writes, writtenBytes, length, () -> device.writeZeroes(offset, length, options));
+  }
+
+  private interface Request {
+    void run() throws IOException;
+  }
+
+  private void count(Latencies times, LongAdder sum, long bytes, Request request)
+      throws IOException {
     int generation = underWay.begin();
     long began = ticker.read();
     boolean done = false;
     try {
-      device.writeZeroes(offset, length, options);
+      request.run();
       done = true;
     } finally {
-      ended(generation, began, done, writes, writtenBytes, length);
+      ended(generation, began, done, times, sum, bytes);
     }
   }
 

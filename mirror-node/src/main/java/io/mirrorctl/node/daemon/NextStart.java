@@ -137,9 +137,7 @@ final class NextStart {
     Optional<String> gap = gap(array);
     String before = gap.isPresent() ? told.put(array.name(), gap.get()) : told.remove(array.name());
     if (gap.isPresent() && !gap.get().equals(before)) {
-      NodeEvent event = NodeEvent.notConfigured(env.wallClock().instant(), array.name(), gap.get());
-      LOG.log(Level.WARNING, "{0}: {1}", event.event(), event.sentence());
-      events.tell(event);
+      events.tell(Events.notConfigured(events.now(), array.name(), gap.get()), LOG, Level.WARNING);
     }
   }
 

@@ -15,8 +15,11 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
@@ -195,9 +198,20 @@ final class NodeArray {
         .collect(toImmutableSet());
   }
 
-  /** Whether a disk of this name was in the array when it was assembled, and is no longer. */
-  boolean hasLost(String disk) {
-    return firstDisks.contains(disk) && !has(disk);
+  /** How it comes back with the disks that it has now. */
+  Reassembly reassembly() {
+    ArrayStatus status = status();
+    Set<String> disks = new LinkedHashSet<>(); // by the names they have now, if there are several
+    status.members().forEach(member -> disks.add(member.disk()));
+    request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
+    return new Reassembly(
+        new NodeRequest.Assemble(
+            name(), new ArrayList<>(disks), false, false, false, request.coherent()),
+        status.uuid(),
+        status.members().stream()
+            .filter(member -> member.state() instanceof MemberState.Spare)
+            .map(ArrayStatus.MemberStatus::disk)
+            .collect(toImmutableSet()));
   }
 
   /** Whether it is of no use any more, though it may not have stopped completely. */

@@ -37,6 +37,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   private static final System.Logger LOG = System.getLogger(NodeArrays.class.getName());
 
   private final ConcurrentSkipListMap<String, NodeArray> running = new ConcurrentSkipListMap<>();
+  private final ConcurrentSkipListMap<String, AwayArray> away = new ConcurrentSkipListMap<>();
 
   private final NbdExports exports;
   private final LunClaims claims;
@@ -45,7 +46,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   private final NextStart next;
   private final EventFeed events;
   private final Env env;
-  private final AwayArrays away;
+  private final ReassemblyBackoff backoff;
   private final Optional<Namesakes> namesakes;
 
   /** Called for each array before it can be found. */
@@ -70,7 +71,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     this.next = next;
     this.events = events;
     this.env = env;
-    this.away = new AwayArrays(catalog.search(), new Back(), env);
+    this.backoff = new ReassemblyBackoff(env);
     this.namesakes = starter.namesakes(running::values);
   }
 
@@ -82,11 +83,6 @@ final class NodeArrays implements ClusterSeat.Tenant {
   /** All arrays, by name. */
   Collection<NodeArray> all() {
     return running.values();
-  }
-
-  /** Those that come back when the node or their disks do, as they were. */
-  List<ArraySummary> halted() {
-    return away.last();
   }
 
   /** The array with this UUID under each name by which it can be used, first if for writing too. */
@@ -128,9 +124,9 @@ final class NodeArrays implements ClusterSeat.Tenant {
     }
   }
 
-  /** What keeps them out of use. */
-  List<WaitSources.Away> away() {
-    return away.reasons();
+  /** Those that come back when the node or their disks do, by name. */
+  Collection<AwayArray> away() {
+    return away.values();
   }
 
   /** What the node's configuration lacks to find the array as it is. */
@@ -152,9 +148,9 @@ final class NodeArrays implements ClusterSeat.Tenant {
   NodeArray find(String name) throws ArrayException {
     NodeArray array = running.get(name);
     if (array == null) {
-      Optional<AwayArrays.Away> gone = away.of(name);
-      if (gone.isPresent()) {
-        throw ArrayException.failed(gone.get().text());
+      AwayArray gone = away.get(name);
+      if (gone != null) {
+        throw ArrayException.failed(gone.text());
       }
       throw ArrayException.failed(
           running.isEmpty()
@@ -177,7 +173,8 @@ final class NodeArrays implements ClusterSeat.Tenant {
       if (ended) {
         throw ArrayException.failed("the node is stopping");
       }
-      if (away.of(request.array()).filter(AwayArrays.Away::pathLost).isEmpty()) {
+      AwayArray gone = away.get(request.array());
+      if (gone == null || !gone.pathLost()) {
         checkFree(request.array());
       }
       return start(request, request, wanted);
@@ -188,7 +185,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
 
   /** Refuses a name that an array of this node has. */
   void checkFree(String name) throws ArrayException {
-    if (running.containsKey(name) || away.of(name).isPresent()) {
+    if (running.containsKey(name) || away.containsKey(name)) {
       throw ArrayException.failed("%s is assembled already; stop it first".formatted(name));
     }
   }
@@ -212,10 +209,10 @@ final class NodeArrays implements ClusterSeat.Tenant {
       }
     }
     List<String> notices = new ArrayList<>(chosen.notices());
-    Mirror mirror = starter.start(now.from(chosen.disks()), notices);
+    Mirror mirror = starter.start(chosen.request(), notices);
     NodeArray array = offer(asked, mirror, notices);
-    boolean _ = away.forget(array.name());
-    events.tell(NodeEvent.assembled(env.wallClock().instant(), array.name()));
+    away.remove(array.name());
+    events.tell(Events.assembled(events.now(), array.name()));
     array
         .shared()
         .ifPresent(shared -> {
@@ -270,42 +267,50 @@ final class NodeArrays implements ClusterSeat.Tenant {
         return; // stopped meanwhile
       }
       LOG.log(Level.WARNING, "path-lost: {0}: {1}", array.name(), reason);
-      events.tell(
-          NodeEvent.pathLost(env.wallClock().instant(), array.name(), why.disk(), node, reason));
+      events.tell(Events.pathLost(events.now(), array.name(), why.disk(), node, reason));
       Reassembly _ = withdraw(array, reason, true);
-      away.tryLater(array.name());
+      tryLater(array.name());
     } finally {
       lock.unlock();
     }
   }
 
-  /** How arrays that were away come in again. */
-  private final class Back implements AwayArrays.Door {
-    @Override
-    public boolean back(AwayArrays.Away gone, NodeRequest.Assemble now, BooleanSupplier unwanted)
-        throws IOException {
-      lock.lock();
-      try {
-        if (ended || unwanted.getAsBoolean() || !away.has(gone)) {
-          return false;
-        }
-        NodeArray _ =
-            start(gone.reassembly().request(), now, Optional.of(gone.reassembly().array()));
-        return true;
-      } finally {
-        lock.unlock();
-      }
-    }
+  private void tryLater(String name) {
+    backoff.lost(name, () -> tryReturn(name));
+  }
 
-    @Override
-    public boolean isShut() {
-      return hasEnded();
+  /** True if there is nothing left to do. */
+  private boolean tryReturn(String name) {
+    AwayArray gone = away.get(name);
+    try {
+      if (gone != null && gone.pathLost() && bringBack(gone, () -> false)) {
+        LOG.log(Level.INFO, "{0}: its disks answer again, it is back in use", name);
+      }
+      return true;
+    } catch (IOException | RuntimeException e) {
+      LOG.log(Level.INFO, "{0} is not back in use yet: {1}", name, e.getMessage());
+      return false;
     }
   }
 
-  /** How those come back that are away. */
-  List<Reassembly> comingBack() {
-    return away.comebacks();
+  /**
+   * Returns whether the array is in use again: not if this very absence is over.
+   *
+   * @param unwanted asked when nothing else can come in between
+   */
+  private boolean bringBack(AwayArray gone, BooleanSupplier unwanted) throws IOException {
+    Reassembly back = gone.reassembly(env.millis());
+    NodeRequest.Assemble now = back.now(catalog.search()); // may take long
+    lock.lock();
+    try {
+      if (ended || unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()))) {
+        return false;
+      }
+      NodeArray _ = start(back.request(), now, Optional.of(back.array()));
+      return true;
+    } finally {
+      lock.unlock();
+    }
   }
 
   /** A clearer refusal than that the disk is in use by somebody. */
@@ -327,10 +332,9 @@ final class NodeArrays implements ClusterSeat.Tenant {
     next.changed(array);
     mirror.listen(event -> {
       next.happened(array, event);
-      NodeEvent told = NodeEvent.of(env.wallClock().instant(), name, event);
+      NodeEvent told = Events.of(events.now(), name, event);
       boolean isTrouble = told.severity().compareTo(Severity.WARNING) >= 0;
-      LOG.log(isTrouble ? Level.WARNING : Level.INFO, "{0}: {1}", told.event(), told.sentence());
-      events.tell(told);
+      events.tell(told, LOG, isTrouble ? Level.WARNING : Level.INFO);
     });
   }
 
@@ -339,30 +343,10 @@ final class NodeArrays implements ClusterSeat.Tenant {
     starter.checkShareable(array, force);
   }
 
-  /** Opens a disk and hands it to the array; it is closed if the array does not take it. */
-  void give(NodeArray array, String disk, boolean force, Taker taker) throws IOException {
+  /** Opens a disk that the array is to get; see {@link ArrayStarter#openFor}. */
+  BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
     checkNotRunning(disk);
-    BlockDevice device = starter.openFor(array, disk, force);
-    try {
-      taker.take(device);
-    } catch (IOException | RuntimeException | Error e) {
-      OpenDisks.closeAfter(device, e);
-      throw e;
-    }
-  }
-
-  /** Opens a disk as for {@link #give}, has it looked at, and closes it again. */
-  void look(NodeArray array, String disk, boolean force, Taker looker) throws IOException {
-    checkNotRunning(disk);
-    try (BlockDevice device = starter.openFor(array, disk, force)) {
-      looker.take(device);
-    }
-  }
-
-  /** Takes a device over, or throws. */
-  @FunctionalInterface
-  interface Taker {
-    void take(BlockDevice device) throws IOException;
+    return starter.openFor(array, disk, force);
   }
 
   /** All arrays are about to be stopped: disks that do not answer hold nobody up for long. */
@@ -374,7 +358,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      if (away.forget(name)) {
+      if (away.remove(name) != null) {
         return;
       }
       NodeArray array = find(name);
@@ -401,16 +385,11 @@ final class NodeArrays implements ClusterSeat.Tenant {
       NodeArray array = find(name);
       change.plan(array.mirror());
       Reassembly back = withdraw(array, reason, true);
-      boolean started = false;
       try {
-        NodeArray again =
-            start(back.request(), back.now(catalog.search()), Optional.of(back.array()));
-        started = true;
-        return again;
-      } finally {
-        if (!started) {
-          away.tryLater(name);
-        }
+        return start(back.request(), back.now(catalog.search()), Optional.of(back.array()));
+      } catch (IOException | RuntimeException | Error e) {
+        tryLater(name);
+        throw e;
       }
     } finally {
       lock.unlock();
@@ -427,7 +406,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
   void stopShared() throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      away.forgetShared();
+      away.values().removeIf(AwayArray::shared);
       IOException first = null;
       for (NodeArray array : running.values()) {
         if (array.shared().isPresent()) {
@@ -476,7 +455,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
 
   /** Puts an array out of use; returns how it comes back. */
   private Reassembly withdraw(NodeArray array, String reason, boolean pathLost) {
-    AwayArrays.Away gone = away.begin(array, reason, pathLost);
+    AwayArray gone = AwayArray.of(array, reason, pathLost, env.millis());
     array.aboutToStop();
     removeExport(array.name());
     try {
@@ -486,7 +465,7 @@ final class NodeArrays implements ClusterSeat.Tenant {
     } catch (RuntimeException e) {
       LOG.log(Level.ERROR, "stopping " + array.name() + " failed by a bug", e);
     }
-    away.put(gone);
+    away.put(gone.name(), gone);
     running.remove(array.name());
     if (pathLost) { // else the node is out of its cluster
       namesakes.ifPresent(Namesakes::changed);
@@ -494,9 +473,24 @@ final class NodeArrays implements ClusterSeat.Tenant {
     return gone.reassembly();
   }
 
+  /** Brings back what the node had in use in its cluster. */
   @Override
   public void rejoined(ClusterNode node) {
-    away.rejoined(node);
+    BooleanSupplier over = () -> node.ended().isPresent();
+    for (AwayArray gone : away().stream().filter(one -> !one.pathLost()).toList()) {
+      if (over.getAsBoolean() || hasEnded()) {
+        return;
+      }
+      try {
+        boolean _ = bringBack(gone, over);
+      } catch (IOException | RuntimeException e) {
+        LOG.log(Level.WARNING, "{0} is not back in use yet: {1}", gone.name(), e.getMessage());
+        if (!over.getAsBoolean()
+            && away.replace(gone.name(), gone, gone.forItsDisks(e.getMessage()))) {
+          tryLater(gone.name());
+        }
+      }
+    }
   }
 
   /** Stops all arrays, and takes no new ones. Nobody may use the exports any more. */

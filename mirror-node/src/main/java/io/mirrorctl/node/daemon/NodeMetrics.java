@@ -10,8 +10,6 @@ import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterSeat;
-import io.mirrorctl.node.targets.KnownTargets;
-import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
@@ -45,45 +43,29 @@ final class NodeMetrics {
   private final NodeArrays arrays;
   private final Scans scans;
   private final SlotNames slots;
-  private final Optional<ClusterSeat> seat;
-  private final Optional<NodeTargets> targets;
+
+  private final NodeIscsi iscsi;
   private final CachedAnswer<List<AwayNode>> away;
 
-  NodeMetrics(
-      NodeArrays arrays, Scans scans, SlotNames slots, Optional<NodeTargets> targets, Env env) {
+  NodeMetrics(NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, Env env) {
     this.arrays = arrays;
     this.scans = scans;
     this.slots = slots;
-    this.seat = slots.seat();
-    this.targets = targets;
-    this.away =
-        new CachedAnswer<>(
-            List.of(),
-            () -> slots.seat().isPresent() ? slots.seat().get().away() : List.of(),
-            AWAY_MILLIS,
-            env);
+
+    this.iscsi = iscsi;
+    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
   }
 
-  /**
-   * All of them.
-   *
-   * @param traffic of initiators, by target
-   */
-  MetricSnapshots collect(boolean ready, Map<String, TargetTraffic> traffic) {
+  MetricSnapshots collect(boolean ready) {
     var families = new Families();
     families.add(Metric.READY, ready ? 1 : 0);
     for (NodeArray array : arrays.all()) {
       addArray(array, families);
     }
-    for (ArraySummary gone : arrays.halted()) {
-      addState(gone.name(), gone.state(), families);
-    }
-    for (ArraySummary missing : scans.missing()) {
-      addState(missing.name(), missing.state(), families);
-    }
-    seat.ifPresent(in -> addCluster(in, families));
-    for (TargetStatus target :
-        targets.map(NodeTargets::known).map(KnownTargets::list).orElse(List.of())) {
+    scans.absent().forEach(gone -> addState(gone.array(), gone.cause().state(), families));
+    slots.seat().ifPresent(in -> addCluster(in, families));
+    Map<String, TargetTraffic> traffic = iscsi.traffic();
+    for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
     }
     return families.all();
@@ -107,7 +89,7 @@ final class NodeMetrics {
   private void addArray(NodeArray array, Families to) {
     ArrayStatus status = array.status();
     String name = array.name();
-    addState(name, ArrayDetail.state(status, slots.sync(array)), to);
+    addState(name, ArrayReports.state(status, slots.sync(array)), to);
     to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
     to.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
     to.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
@@ -167,7 +149,7 @@ final class NodeMetrics {
   }
 
   private static void addSync(NodeArray array, ArrayStatus status, Families to) {
-    SyncState.of(status, array.sync())
+    ArrayReports.sync(status, array.sync())
         .ifPresent(sync -> {
           String[] labels = {array.name(), sync.action()};
           to.add(Metric.ARRAY_SYNC_PROGRESS, sync.percent() / 100, labels);
@@ -189,10 +171,7 @@ final class NodeMetrics {
         Metric.CLUSTER_LEASE_REMAINING,
         look.flatMap(ClusterLook::lease).map(ClusterLook.LeaseLook::leftMillis).orElse(0L) / 1000.0,
         cluster);
-    to.add(
-        Metric.CLUSTER_HEADS_WITHOUT_ADDRESS,
-        targets.map(all -> all.known().headsWithoutAddress().size()).orElse(0),
-        cluster);
+    to.add(Metric.CLUSTER_HEADS_WITHOUT_ADDRESS, iscsi.headsWithoutAddress().size(), cluster);
     look.flatMap(ClusterLook::view).ifPresent(view -> addView(view, cluster, to));
   }
 

@@ -91,11 +91,6 @@ public sealed interface NodeRequest<A> {
       checkArgument(!disks.isEmpty(), "no disks to assemble %s from", array);
       disks.forEach(NodeRequest::checkDisk);
     }
-
-    /** The same from other disks. */
-    Assemble from(List<String> members) {
-      return new Assemble(array, members, run, readOnly, force, coherent);
-    }
   }
 
   /** Assembles what is configured, or what is there. */

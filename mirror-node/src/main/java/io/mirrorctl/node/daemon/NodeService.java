@@ -11,17 +11,14 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import io.mirrorctl.node.cluster.Operations;
+import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.targets.KnownTargets;
-import io.mirrorctl.node.targets.NodeTargets;
-import io.mirrorctl.node.targets.TargetChange;
 import java.io.IOException;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
-import java.util.UUID;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
@@ -33,82 +30,56 @@ import java.util.stream.Stream;
 final class NodeService {
   private final SlotNames slots;
   private final NodeArrays arrays;
+  private final Scans scans;
+  private final NodeIscsi iscsi;
+  private final Insight insight;
+  private final Supplier<List<Endpoint>> nbd;
   private final DiskCommands disks;
   private final Waits waits;
-  private final Optional<NodeTargets> targets;
-  private final Set<String> configuredTargets;
-  private final Supplier<List<Endpoint>> nbd;
-  private final Scans scans;
-  private final EventFeed events;
-  private final Insight insight;
-  private final Troubles troubles;
+  private final Monitoring monitoring;
   private final PresentConfig config;
-  private final Runnable endIscsi;
-  private final Env env;
 
   /**
-   * @param endIscsi lets another node of the cluster serve the targets; this one does not any more
+   * @param nbd where the node offers its arrays, with the ports that the system chose
    */
   NodeService(
+      NodeConfig config,
       SlotNames slots,
       NodeArrays arrays,
-      Optional<NodeTargets> targets,
-      Set<String> configuredTargets,
-      AnnouncedDisks announcements,
       Scans scans,
-      EventFeed events,
+      NodeIscsi iscsi,
       Insight insight,
+      AnnouncedDisks announcements,
       Supplier<List<Endpoint>> nbd,
-      PresentConfig config,
-      Runnable endIscsi,
+      EventFeed events,
       Env env) {
-    this.nbd = nbd;
     this.slots = slots;
     this.arrays = arrays;
-    this.targets = targets;
-    this.configuredTargets = configuredTargets;
-    this.disks = new DiskCommands(slots, arrays, this::use, announcements, env);
-    this.waits = new Waits(arrays, slots, events, env);
     this.scans = scans;
-    this.events = events;
+    this.iscsi = iscsi;
     this.insight = insight;
-    this.troubles = new Troubles(arrays, scans, slots, targets, env.wallClock());
-    this.config = config;
-    this.endIscsi = endIscsi;
-    this.env = env;
-  }
-
-  /** Where progress goes. It throws if nobody is there any more, and the request ends then. */
-  interface Listener {
-    Listener NOBODY =
-        new Listener() {
-          @Override
-          public void progress(Object value) {}
-
-          @Override
-          public void heartbeat() {}
-        };
-
-    void progress(Object value) throws IOException;
-
-    /** Only shows that the node lives, and finds out whether the client does. */
-    void heartbeat() throws IOException;
+    this.nbd = nbd;
+    this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
+    this.waits = new Waits(arrays, slots, events, env);
+    this.monitoring = new Monitoring(arrays, scans, slots, iscsi, events, env);
+    this.config = new PresentConfig(config, arrays, scans, nbd);
   }
 
   /** Carries a request out and returns the answer. */
   @SuppressWarnings("unchecked") // answer() gives each request what it names
-  <A> A serve(NodeRequest<A> request, Listener listener) throws IOException, InterruptedException {
+  <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
     try (var _ = insight.begin(request)) {
       return (A) answer(request, listener);
     }
   }
 
-  private Object answer(NodeRequest<?> request, Listener listener)
+  private Object answer(NodeRequest<?> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     return switch (request) {
       case NodeRequest.Assemble r -> {
         NodeArray array = arrays.assemble(r, Optional.empty());
-        targets.ifPresent(NodeTargets::arraysChanged);
+        iscsi.arraysChanged();
         yield detail(array);
       }
       case NodeRequest.Scan _ -> scans.scan();
@@ -116,7 +87,7 @@ final class NodeService {
         if (!scans.forget(r.array())) {
           checkUnused(r.array());
           arrays.stop(r.array());
-          targets.ifPresent(NodeTargets::arraysChanged);
+          iscsi.arraysChanged();
         }
         yield new NodeRequest.Nothing();
       }
@@ -136,13 +107,10 @@ final class NodeService {
       case NodeRequest.Scrub r -> waits.scrub(r, listener);
       case NodeRequest.Sync r -> sync(r);
       case NodeRequest.Wait r -> detail(waits.await(r, listener));
-      case NodeRequest.Monitor r -> {
-        var monitoring = new Monitoring(events, troubles, listener, env);
-        yield r.states() ? monitoring.statesAndChanges() : monitoring.changes();
-      }
+      case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
       case NodeRequest.DryRun(NodeRequest.Eject eject) ->
-          new NodeRequest.Outcome(DryRuns.eject(seat().members(), seat().away(), eject));
-      case NodeRequest.DryRun r -> new NodeRequest.Outcome(disks.dryRun(r.change()));
+          new Outcome(DryRuns.eject(seat().members(), seat().away(), eject));
+      case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
@@ -153,30 +121,22 @@ final class NodeService {
       case NodeRequest.Quorum _ -> seat().operations().quorum();
       case NodeRequest.Locks r -> insight.locks(r.array());
       case NodeRequest.Why r -> insight.why(r.array());
-      case NodeRequest.Eject r ->
-          new NodeRequest.Outcome(seat().operations().eject(r.node(), r.fenced()));
-      case NodeRequest.Regroup _ -> new NodeRequest.Outcome(seat().operations().regroup());
+      case NodeRequest.Eject r -> new Outcome(seat().operations().eject(r.node(), r.fenced()));
+      case NodeRequest.Regroup _ -> new Outcome(seat().operations().regroup());
       case NodeRequest.RequireFencing r ->
-          new NodeRequest.Outcome(seat().operations().requireFencing(r.required()));
+          new Outcome(seat().operations().requireFencing(r.required()));
       case NodeRequest.Unreachable r ->
-          new NodeRequest.Outcome(seat().operations().reportUnreachable(r.node()));
-      case NodeRequest.SetQuorumOwner r -> new NodeRequest.Outcome(setQuorumOwner(r.node()));
+          new Outcome(seat().operations().reportUnreachable(r.node()));
+      case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
-      case NodeRequest.Targets _ ->
-          targets.map(NodeTargets::known).map(KnownTargets::list).orElse(List.of());
-      case NodeRequest.Heads _ -> targets().known().heads(dying());
-      case NodeRequest.Failover _ ->
-          new NodeRequest.Outcome(targets().operations().ofHeads().failOver());
-      case NodeRequest.Failback _ ->
-          new NodeRequest.Outcome(targets().operations().ofHeads().failBack());
-      case NodeRequest.Prefer r ->
-          new NodeRequest.Outcome(targets().operations().ofHeads().prefer(r.array(), r.node()));
-      case NodeRequest.RenewLun r ->
-          new NodeRequest.Outcome(targets().operations().renew(r.array()));
-      case NodeRequest.ForgetHead r ->
-          new NodeRequest.Outcome(targets().operations().forget(r.node()));
-      case NodeRequest.ChangeTarget r ->
-          new NodeRequest.Outcome(targets().operations().change(r.target()) + howLong(r.target()));
+      case NodeRequest.Targets _ -> iscsi.list();
+      case NodeRequest.Heads _ -> iscsi.targets().known().heads(dying());
+      case NodeRequest.Failover _ -> new Outcome(iscsi.targets().operations().ofHeads().failOver());
+      case NodeRequest.Failback _ -> new Outcome(iscsi.targets().operations().ofHeads().failBack());
+      case NodeRequest.Prefer r -> new Outcome(iscsi.targets().operations().ofHeads().prefer(r.array(), r.node()));
+      case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
+      case NodeRequest.ForgetHead r -> new Outcome(iscsi.targets().operations().forget(r.node()));
+      case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
     };
   }
 
@@ -191,41 +151,23 @@ final class NodeService {
   }
 
   private ArrayDetail detail(NodeArray array) {
-    return ArrayDetail.of(array, slots, arrays.gap(array));
+    return ArrayReports.detail(array, slots, arrays.gap(array));
   }
 
   /** After a change that brings no disk in. */
   private ArrayDetail changed(NodeArray array) {
-    return ArrayDetail.of(array, slots, Optional.empty());
+    return ArrayReports.detail(array, slots, Optional.empty());
   }
 
   private List<ArraySummary> status() {
     return Stream.of(
             arrays.all().stream()
-                .map(array -> ArraySummary.of(array, slots.of(array), slots.sync(array))),
-            arrays.halted().stream(),
-            scans.missing().stream())
+                .map(array -> ArrayReports.summary(array, slots.of(array), slots.sync(array))),
+            arrays.away().stream().map(AwayArray::summary),
+            scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
         .flatMap(all -> all)
         .sorted(Comparator.comparing(ArraySummary::name))
         .toList();
-  }
-
-  /** At its start, the node makes targets of the configuration file what the file says. */
-  private String howLong(TargetChange change) {
-    return configuredTargets.contains(change.target())
-        ? "; the configuration file names this target, and undoes that at the node's next start: write it there, too"
-        : "";
-  }
-
-  private NodeTargets targets() throws IOException {
-    return targets.orElseThrow(() ->
-        ArrayException.failed(
-            "node %s has no place to keep iSCSI targets in; start it with mirrorctl node"
-                .formatted(slots.self())));
-  }
-
-  private Optional<KnownTargets.Use> use(UUID array) throws IOException {
-    return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
   }
 
   /** Another node may just have stopped it, too. */
@@ -252,7 +194,7 @@ final class NodeService {
               .formatted(name, host.get()));
     }
     Optional<KnownTargets.Use> use =
-        use(array.uuid()).filter(lun -> lun.lun().takes(name, array.request().readOnly()));
+        iscsi.use(array.uuid()).filter(lun -> lun.lun().takes(name, array.request().readOnly()));
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -291,10 +233,10 @@ final class NodeService {
     return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
   }
 
-  private NodeRequest.Outcome leave(boolean shutdown) throws IOException, InterruptedException {
+  private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
     ClusterSeat seat = seat();
     seat.prepareToLeave();
-    endIscsi.run(); // while the arrays are there, so that no initiator finds its disk broken
+    iscsi.endHead(); // while the arrays are there, so that no initiator finds its disk broken
     try {
       arrays.stopShared();
     } finally {
@@ -308,7 +250,7 @@ final class NodeService {
         shutdown
             ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits for it; its machine can go down"
             : "node %s has left cluster %s, and runs on for its other arrays; start it again to have it back";
-    return new NodeRequest.Outcome(done.formatted(slots.self(), seat.cluster()));
+    return new Outcome(done.formatted(slots.self(), seat.cluster()));
   }
 
   private ArrayDetail sync(NodeRequest.Sync request) throws IOException {

@@ -3,13 +3,13 @@ package io.mirrorctl.node.daemon;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.net.Endpoint;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
@@ -17,24 +17,12 @@ import java.util.function.Supplier;
  * the same.
  *
  * <p>Threading: any thread.
+ *
+ * @param nbd where the node offers its arrays, with the ports that the system chose
  */
-final class PresentConfig {
+record PresentConfig(
+    NodeConfig config, NodeArrays arrays, Scans scans, Supplier<List<Endpoint>> nbd) {
   private static final String NBD = "nbd";
-
-  private final NodeConfig config;
-  private final NodeArrays arrays;
-  private final Scans scans;
-  private final Supplier<List<Endpoint>> nbd;
-
-  /**
-   * @param nbd where the node offers its arrays, with the ports that the system chose
-   */
-  PresentConfig(NodeConfig config, NodeArrays arrays, Scans scans, Supplier<List<Endpoint>> nbd) {
-    this.config = config;
-    this.arrays = arrays;
-    this.scans = scans;
-    this.nbd = nbd;
-  }
 
   /** The keys of the file, in order, with their values. */
   Map<String, Object> keys() {
@@ -46,7 +34,7 @@ final class PresentConfig {
     }
     Set<String> disks = new LinkedHashSet<>();
     config.scan().disks().stream().map(PresentConfig::lasting).forEach(disks::add);
-    List<Map<String, Object>> entries = entries(disks);
+    List<Map<String, Object>> entries = wanted(disks).stream().map(PresentConfig::entry).toList();
     Object targets = keys.remove("targets");
     if (!disks.isEmpty()) {
       keys.put("disks", disks);
@@ -71,37 +59,34 @@ final class PresentConfig {
    *
    * @param places where the node looks for disks; gets what is missing there
    */
-  private List<Map<String, Object>> entries(Set<String> places) {
-    Map<String, WantedArray> configured = new HashMap<>();
-    config.scan().arrays().forEach(array -> configured.put(array.name(), array));
-    List<Map<String, Object>> entries = new ArrayList<>();
+  private List<WantedArray> wanted(Set<String> places) {
+    List<WantedArray> all = new ArrayList<>();
     for (NodeArray array : arrays.all()) {
-      boolean run = isRun(Optional.ofNullable(configured.get(array.name())));
       if (arrays.find(array.uuid()).count() > 1) { // a UUID names one array in a file
         List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
-        entries.add(entry(array.request(), "disks", disks, run));
+        all.add(wanted(array.request(), disks, Optional.empty()));
       } else {
         cover(array.usedDisks(), places);
-        entries.add(entry(array.request(), "uuid", MdUuid.format(array.uuid()), run));
+        all.add(wanted(array.request(), List.of(), Optional.of(array.uuid())));
       }
     }
-    for (Reassembly gone : arrays.comingBack()) {
-      NodeRequest.Assemble request = gone.request();
-      cover(request.disks(), places);
-      boolean run = isRun(Optional.ofNullable(configured.get(request.array())));
-      entries.add(entry(request, "uuid", MdUuid.format(gone.array()), run));
+    for (AwayArray gone : arrays.away()) {
+      Reassembly back = gone.reassembly();
+      cover(back.request().disks(), places);
+      all.add(wanted(back.request(), List.of(), Optional.of(back.array())));
     }
-    for (ArraySummary missing : scans.missing()) {
-      WantedArray wanted = configured.get(missing.name());
-      if (wanted != null) {
-        Object uuid = wanted.uuid().map(MdUuid::format).orElse("");
-        entries.add(
-            wanted.uuid().isPresent()
-                ? entry(wanted.from(List.of("/")), "uuid", uuid, wanted.run())
-                : entry(wanted.from(wanted.disks()), "disks", wanted.disks(), wanted.run()));
-      }
-    }
-    return entries;
+    scans.missing().forEach(missing -> configured(missing.array()).ifPresent(all::add));
+    return all;
+  }
+
+  /** That an array was started without a disk once is no reason to do so again. */
+  private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
+    boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
+    return new WantedArray(array.array(), disks, uuid, run, array.readOnly(), array.coherent());
+  }
+
+  private Optional<WantedArray> configured(String name) {
+    return config.scan().arrays().stream().filter(array -> array.name().equals(name)).findFirst();
   }
 
   /** Adds where these disks will be after the next boot, as far as that is missing. */
@@ -113,22 +98,18 @@ final class PresentConfig {
         .forEach(places::add);
   }
 
-  /** That an array was started without a disk once is no reason to do so again. */
-  private static boolean isRun(Optional<WantedArray> configured) {
-    return configured.filter(WantedArray::run).isPresent();
-  }
-
-  private static Map<String, Object> entry(
-      NodeRequest.Assemble array, String key, Object members, boolean run) {
+  private static Map<String, Object> entry(WantedArray array) {
     Map<String, Object> entry = new LinkedHashMap<>();
-    entry.put("name", array.array());
-    entry.put(key, members);
-    Map<String, Boolean> flags =
-        Map.of("run", run, "readonly", array.readOnly(), "coherent", array.coherent());
-    flags.entrySet().stream()
-        .filter(Map.Entry::getValue)
-        .sorted(Map.Entry.comparingByKey())
-        .forEach(flag -> entry.put(flag.getKey(), true));
+    entry.put("name", array.name());
+    array
+        .uuid()
+        .ifPresentOrElse(
+            uuid -> entry.put("uuid", MdUuid.format(uuid)),
+            () -> entry.put("disks", array.disks()));
+    entry.put("coherent", array.coherent());
+    entry.put("readonly", array.readOnly());
+    entry.put("run", array.run());
+    entry.values().removeIf(Boolean.FALSE::equals);
     return entry;
   }
 }

@@ -103,7 +103,10 @@ final class Problems {
     } else if (array.state().equals("resyncing")) {
       add(Level.INFO, "The disks of %s are being made equal again".formatted(array.name()));
     }
-    if (array.sync().filter(sync -> sync.paused() && !sync.makesChecksums()).isPresent()) {
+    if (array
+        .sync()
+        .filter(sync -> sync.paused() && !ArrayReports.makesChecksums(sync))
+        .isPresent()) {
       found.add(
           Concern.of(Level.WARNING, "Copying in %s is paused".formatted(array.name()))
               .advising("mirrorctl sync %s --resume".formatted(array.name())));

@@ -1,20 +1,14 @@
 package io.mirrorctl.node.daemon;
 
-import static com.google.common.collect.ImmutableSet.toImmutableSet;
-
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayIdentity;
-import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.MemberState;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.LinkedHashMap;
-import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.UUID;
 
 /**
@@ -27,23 +21,6 @@ import java.util.UUID;
  * @param spares disks that no superblock asks for, so that they are waited for
  */
 record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
-
-  /** That of an array as it is now. */
-  static Reassembly of(NodeArray array) {
-    NodeRequest.Assemble first = array.request();
-    ArrayStatus status = array.status();
-    Set<String> disks = new LinkedHashSet<>(); // by the names they have now, if there are several
-    status.members().forEach(member -> disks.add(member.disk()));
-    first.disks().stream().filter(disk -> !array.hasLost(disk)).forEach(disks::add);
-    return new Reassembly(
-        new NodeRequest.Assemble(
-            first.array(), new ArrayList<>(disks), false, false, false, first.coherent()),
-        status.uuid(),
-        status.members().stream()
-            .filter(member -> member.state() instanceof MemberState.Spare)
-            .map(ArrayStatus.MemberStatus::disk)
-            .collect(toImmutableSet()));
-  }
 
   /** The same without waiting for spares: they may be gone for good, and can be added again. */
   Reassembly withoutSpares() {
@@ -77,6 +54,7 @@ record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<String>
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
     }
-    return request.from(disks);
+    return new NodeRequest.Assemble(
+        request.array(), disks, false, false, false, request.coherent());
   }
 }

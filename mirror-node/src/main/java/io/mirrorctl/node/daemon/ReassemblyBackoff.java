@@ -6,7 +6,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
-import java.util.function.Predicate;
+import java.util.function.BooleanSupplier;
 
 /**
  * When arrays that were given up for their disks are tried again: after 1 s, then after pauses that
@@ -21,49 +21,49 @@ final class ReassemblyBackoff {
   /** An array that has been back for so long starts again with the first pause. */
   private static final long STEADY_MILLIS = 60_000;
 
-  private final Predicate<String> attempt;
   private final Env env;
   private final Map<String, Last> last = new ConcurrentHashMap<>();
 
   /** The last attempt to return. */
   private record Last(long pauseMillis, long atMillis) {}
 
-  /**
-   * @param attempt makes one, and says whether no other is needed
-   */
-  ReassemblyBackoff(Predicate<String> attempt, Env env) {
-    this.attempt = attempt;
+  ReassemblyBackoff(Env env) {
     this.env = env;
   }
 
-  /** The array was given up. */
-  void lost(String array) {
+  /**
+   * The array was given up.
+   *
+   * @param attempt makes one, and says whether no other is needed
+   */
+  void lost(String array, BooleanSupplier attempt) {
     Last before = last.get(array);
     boolean soon = before != null && env.millis() - before.atMillis() < STEADY_MILLIS;
-    tryAfter(array, soon ? longer(before.pauseMillis()) : FIRST_PAUSE_MILLIS);
+    tryAfter(array, attempt, soon ? longer(before.pauseMillis()) : FIRST_PAUSE_MILLIS);
   }
 
   private static long longer(long pause) {
     return Math.min(2 * pause, LONGEST_PAUSE_MILLIS);
   }
 
-  private void tryAfter(String array, long pause) {
-    Future<?> _ = env.timer().schedule(() -> begin(array, pause), pause, TimeUnit.MILLISECONDS);
+  private void tryAfter(String array, BooleanSupplier attempt, long pause) {
+    Future<?> _ =
+        env.timer().schedule(() -> begin(array, attempt, pause), pause, TimeUnit.MILLISECONDS);
   }
 
-  private void begin(String array, long pause) {
+  private void begin(String array, BooleanSupplier attempt, long pause) {
     try {
-      env.io().execute(() -> tryNow(array, pause));
+      env.io().execute(() -> tryNow(array, attempt, pause));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      tryAfter(array, longer(pause));
+      tryAfter(array, attempt, longer(pause));
     }
   }
 
-  private void tryNow(String array, long pause) {
-    boolean over = attempt.test(array);
+  private void tryNow(String array, BooleanSupplier attempt, long pause) {
+    boolean over = attempt.getAsBoolean();
     last.put(array, new Last(pause, env.millis()));
     if (!over) {
-      tryAfter(array, longer(pause));
+      tryAfter(array, attempt, longer(pause));
     }
   }
 }

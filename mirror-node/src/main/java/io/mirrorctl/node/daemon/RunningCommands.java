@@ -29,27 +29,17 @@ final class RunningCommands {
 
   /** A command that is being carried out; ends when closed. */
   final class Running implements AutoCloseable {
-    private final String text;
-    private final Optional<String> array;
-    private final long sinceMillis = env.millis();
+    /** As it was typed, or nearly so. */
+    final String text;
+
+    /** What it is about, if that is an array. */
+    final Optional<String> array;
+
+    final long sinceMillis = env.millis();
 
     private Running(String text, Optional<String> array) {
       this.text = text;
       this.array = array;
-    }
-
-    /** As it was typed, or nearly so. */
-    String text() {
-      return text;
-    }
-
-    /** What it is about, if that is an array. */
-    Optional<String> array() {
-      return array;
-    }
-
-    long millis() {
-      return env.millis() - sinceMillis;
     }
 
     @Override

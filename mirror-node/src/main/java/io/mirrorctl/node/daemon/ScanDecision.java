@@ -65,7 +65,7 @@ record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   private static Verdict start(WantedArray array, DiskSearch.Result look) {
     if (array.uuid().isEmpty()) {
-      return new Verdict.Start(array.from(array.disks()));
+      return start(array, array.disks());
     }
     List<String> members = new FoundDisks(look.members()).ofArray(array.uuid().get()).names();
     return members.isEmpty()
@@ -80,7 +80,13 @@ record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
                     look.leftOut().isEmpty()
                         ? ""
                         : "; left out: " + String.join("; ", look.leftOut())))
-        : new Verdict.Start(array.from(members));
+        : start(array, members);
+  }
+
+  private static Verdict start(WantedArray array, List<String> disks) {
+    return new Verdict.Start(
+        new NodeRequest.Assemble(
+            array.name(), disks, array.run(), array.readOnly(), false, array.coherent()));
   }
 
   /** All arrays of which a disk was seen, in the order of their disks. */

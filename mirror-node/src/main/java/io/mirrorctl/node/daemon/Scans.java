@@ -13,12 +13,14 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
 
 /**
  * Takes the configured arrays into use: when the node starts, when it is asked to, and, for those
@@ -112,8 +114,18 @@ final class Scans {
   /** What is tried by itself now, of arrays as they are configured. */
   private List<WantedArray> asOfNow(List<WantedArray> wanted) {
     return expectsDisks()
-        ? wanted.stream().map(array -> array.mayLeaveDisksBehind() ? array.whole() : array).toList()
+        ? wanted.stream().map(array -> mayLeaveDisksBehind(array) ? whole(array) : array).toList()
         : wanted;
+  }
+
+  /** Whether it may start without members that would be written to if they were there. */
+  private static boolean mayLeaveDisksBehind(WantedArray array) {
+    return array.run() && !array.readOnly();
+  }
+
+  private static WantedArray whole(WantedArray array) {
+    return new WantedArray(
+        array.name(), array.disks(), array.uuid(), false, array.readOnly(), array.coherent());
   }
 
   /** Why an array was not started by itself. */
@@ -121,7 +133,7 @@ final class Scans {
     boolean waits =
         expectsDisks()
             && config.arrays().stream()
-                .anyMatch(one -> one.name().equals(array.name()) && one.mayLeaveDisksBehind());
+                .anyMatch(one -> one.name().equals(array.name()) && mayLeaveDisksBehind(one));
     return array
         .reason()
         .map(reason ->
@@ -263,10 +275,21 @@ final class Scans {
   }
 
   /** Configured arrays that are not in use yet. */
-  List<ArraySummary> missing() {
+  List<AbsentArray> missing() {
     return missing.keySet().stream()
-        .filter(name -> reason(name).isPresent())
-        .map(ArraySummary::waiting)
+        .flatMap(name ->
+            reason(name)
+                .map(why ->
+                    new AbsentArray(
+                        name, why, AbsentArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
+                .stream())
+        .toList();
+  }
+
+  /** The same after the arrays that were in use and come back. */
+  List<AbsentArray> absent() {
+    return Stream.concat(
+            arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
         .toList();
   }
 

@@ -1,10 +1,6 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
-import io.mirrorctl.core.array.Mismatch;
-import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.resync.ScrubReport;
 import java.util.List;
 
 /**
@@ -55,29 +51,5 @@ public record ScrubResult(
   /** Whether a check has left members that differ, or data that do not match their checksums. */
   public boolean leavesFaults() {
     return mismatchBytes > mendedBytes || checksumErrorBytes > 0;
-  }
-
-  static ScrubResult of(ScrubReport report, Scrubbing.Correction correction) {
-    long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
-    boolean mends =
-        correction instanceof Scrubbing.Correction.Mend
-            || correction instanceof Scrubbing.Correction.FromReader;
-    return new ScrubResult(
-        report.action(),
-        report.complete(),
-        report.checkedSectors() * SectorRange.SECTOR_BYTES,
-        report.mismatchSectors() * SectorRange.SECTOR_BYTES,
-        report.mismatches().stream().map(ScrubResult::range).toList(),
-        report.checksumErrorSectors() * SectorRange.SECTOR_BYTES,
-        proven,
-        mends ? proven : 0);
-  }
-
-  private static Range range(Mismatch mismatch) {
-    return new Range(
-        mismatch.range().start(),
-        mismatch.range().end() - 1,
-        mismatch.groups().stream().map(List::<String>copyOf).toList(),
-        mismatch.wrong());
   }
 }

@@ -5,6 +5,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -30,13 +31,13 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
    * of checksums comes last.
    */
   Optional<SyncState> sync(NodeArray array) {
-    Optional<SyncState> own = SyncState.of(array.status(), array.sync());
+    Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
     try {
-      if (own.isPresent() && !own.get().makesChecksums()) {
+      if (own.isPresent() && !ArrayReports.makesChecksums(own.get())) {
         return own;
       }
       return syncElsewhere(array)
-          .filter(other -> own.isEmpty() || !other.makesChecksums())
+          .filter(other -> own.isEmpty() || !ArrayReports.makesChecksums(other))
           .or(() -> own);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "{0}", e.getMessage());
@@ -51,7 +52,8 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
         : Await.answer(shared.get().copier(), PATIENCE, "asking which node copies")
             .filter(copier -> copier.slot() != shared.get().slot())
             .map(copier ->
-                SyncState.elsewhere(array.status(), copier.work(), nameOf(array, copier.slot())));
+                ArrayReports.syncElsewhere(
+                    array.status(), copier.work(), nameOf(array, copier.slot())));
   }
 
   /**
@@ -60,7 +62,7 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
    */
   boolean areOthersIdle(NodeArray array) {
     try {
-      return syncElsewhere(array).filter(sync -> !sync.makesChecksums()).isEmpty()
+      return syncElsewhere(array).filter(sync -> !ArrayReports.makesChecksums(sync)).isEmpty()
           && array.shared().stream()
               .flatMap(shared -> shared.lockspace().view().slots().stream())
               .noneMatch(SlotState.NeedsTakeover.class::isInstance);
@@ -88,6 +90,11 @@ record SlotNames(String self, Optional<ClusterSeat> seat) {
         .findFirst()
         .map(ArrayDetail.Slot::node)
         .orElse("of slot " + slot);
+  }
+
+  /** See {@link ClusterSeat#away}; none without a cluster. */
+  List<AwayNode> awayNodes() throws IOException {
+    return seat.isPresent() ? seat.get().away() : List.of();
   }
 
   private static List<ArrayDetail.Slot> of(

@@ -5,7 +5,6 @@ import io.mirrorctl.node.cluster.ClusterLook;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.OptionalLong;
 
 /**
  * What a node sees of waiters, at one moment; times are milliseconds.
@@ -22,7 +21,7 @@ record WaitSources(
     Optional<ClusterLook> cluster,
     Optional<String> silence,
     List<OfArray> arrays,
-    List<Away> away,
+    List<AbsentArray> away,
     List<Command> commands) {
 
   /**
@@ -75,19 +74,6 @@ record WaitSources(
    * @param trouble why the last attempt of this node failed
    */
   record Left(int slot, String node, long atLeastMillis, Optional<String> trouble) {}
-
-  /** An array that this node is to have in use and has not. */
-  record Away(String array, String reason, Cause cause, OptionalLong millis) {
-    /** What it needs. */
-    enum Cause {
-      /** The node to be back in its cluster. */
-      HALTED,
-      /** Its disks to answer here. */
-      PATH_LOST,
-      /** To be assembled: its disks were not there when the node started. */
-      NEVER_IN_USE
-    }
-  }
 
   /**
    * What an operator has asked for.

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -11,6 +12,7 @@ import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -26,14 +28,14 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
   private static final long TICK_MILLIS = 200;
 
   /** Compares all members; cancelled if that ends early. */
-  ScrubResult scrub(NodeRequest.Scrub request, NodeService.Listener listener)
+  ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
     SyncThread sync = array.sync();
     Scrubbing.Correction correction = correction(request);
     CompletableFuture<ScrubReport> result = sync.scrub(correction);
     try {
-      return ScrubResult.of(awaitReport(array, result, listener), correction);
+      return result(awaitReport(array, result, listener), correction);
     } finally {
       if (!result.isDone()) {
         sync.cancelScrub();
@@ -51,7 +53,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
   }
 
   private ScrubReport awaitReport(
-      NodeArray array, CompletableFuture<ScrubReport> result, NodeService.Listener listener)
+      NodeArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     while (true) {
       try {
@@ -64,7 +66,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     }
   }
 
-  private void tick(NodeArray array, NodeService.Listener listener) throws IOException {
+  private void tick(NodeArray array, ControlServer.Listener listener) throws IOException {
     var state = slots.sync(array);
     if (state.isPresent()) {
       listener.progress(state.get());
@@ -74,7 +76,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
   }
 
   /** Returns the array when it has got there. */
-  NodeArray await(NodeRequest.Wait request, NodeService.Listener listener)
+  NodeArray await(NodeRequest.Wait request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
     long end =
@@ -152,5 +154,29 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
               + " was assembled read-only, so no checksums are made; stop it and assemble it without --readonly");
     }
     return covered;
+  }
+
+  private static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
+    long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
+    boolean mends =
+        correction instanceof Scrubbing.Correction.Mend
+            || correction instanceof Scrubbing.Correction.FromReader;
+    return new ScrubResult(
+        report.action(),
+        report.complete(),
+        report.checkedSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatchSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatches().stream().map(Waits::range).toList(),
+        report.checksumErrorSectors() * SectorRange.SECTOR_BYTES,
+        proven,
+        mends ? proven : 0);
+  }
+
+  private static ScrubResult.Range range(Mismatch mismatch) {
+    return new ScrubResult.Range(
+        mismatch.range().start(),
+        mismatch.range().end() - 1,
+        mismatch.groups().stream().map(List::<String>copyOf).toList(),
+        mismatch.wrong());
   }
 }

@@ -39,19 +39,4 @@ public record WantedArray(
   public static void checkName(String name) {
     ArrayNames.check(name);
   }
-
-  /** Whether it may start without members that would be written to if they were there. */
-  boolean mayLeaveDisksBehind() {
-    return run && !readOnly;
-  }
-
-  /** The same, only with all members. */
-  WantedArray whole() {
-    return new WantedArray(name, disks, uuid, false, readOnly, coherent);
-  }
-
-  /** The request that assembles it from these disks. */
-  NodeRequest.Assemble from(List<String> members) {
-    return new NodeRequest.Assemble(name, members, run, readOnly, false, coherent);
-  }
 }

@@ -9,24 +9,21 @@ import java.util.Set;
 
 /**
  * Makes the targets that the node's configuration names; arrays that are not in use yet become LUNs
- * when they are, until this is closed.
+ * when they are.
  */
-final class WantedLuns implements Closeable {
+final class WantedLuns {
   private static final System.Logger LOG = System.getLogger(WantedLuns.class.getName());
 
-  private final Closeable subscription;
+  private WantedLuns() {}
 
-  private WantedLuns(Closeable subscription) {
-    this.subscription = subscription;
-  }
-
-  static WantedLuns make(WantedTargets wanted, EventFeed events, Env env) throws IOException {
+  /** Returns what ends the waiting for arrays. */
+  static Closeable make(WantedTargets wanted, EventFeed events, Env env) throws IOException {
     Set<String> missing = wanted.apply();
     if (missing.isEmpty()) {
-      return new WantedLuns(() -> {});
+      return () -> {};
     }
     LOG.log(Level.WARNING, "no LUNs until they are in use: {0}", String.join(", ", missing));
-    var luns = new WantedLuns(events.tellAll(event -> arrived(event, missing, wanted), env.io()));
+    Closeable luns = events.tellAll(event -> arrived(event, missing, wanted), env.io());
     for (String array : missing) {
       wanted.arrived(array); // it may have come before anybody listened
     }
@@ -34,17 +31,12 @@ final class WantedLuns implements Closeable {
   }
 
   private static void arrived(NodeEvent event, Set<String> missing, WantedTargets wanted) {
-    if (event.is(EventKind.ARRAY_ASSEMBLED) && missing.contains(event.array())) {
+    if (EventKind.ARRAY_ASSEMBLED.matches(event) && missing.contains(event.array())) {
       try {
         wanted.arrived(event.array());
       } catch (IOException e) {
         LOG.log(Level.ERROR, "{0} is no LUN: {1}", event.array(), e.getMessage());
       }
     }
-  }
-
-  @Override
-  public void close() throws IOException {
-    subscription.close();
   }
 }

@@ -11,13 +11,13 @@ import java.lang.reflect.Modifier;
 import java.lang.reflect.RecordComponent;
 import java.time.Instant;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
@@ -35,14 +35,15 @@ class EventNamesTest {
   void everyEventThatTheCodeMakesIsListedWithItsKeysAndNoOther() throws Exception {
     Map<String, Set<String>> made = new TreeMap<>();
     for (Class<?> kind : ArrayEvent.class.getPermittedSubclasses()) {
-      add(NodeEvent.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
+      add(Events.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
     }
-    for (Object event : madeBy(ClusterEvent.class)) {
-      add(NodeEvent.of(NOW, (ClusterEvent) event), made);
+    for (Object event : madeBy(ClusterEvent.class, ClusterEvent.class)) {
+      add(Events.of(NOW, (ClusterEvent) event), made);
     }
-    for (Object event : madeBy(NodeEvent.class)) {
+    for (Object event : madeBy(Events.class, NodeEvent.class)) {
       add((NodeEvent) event, made);
     }
+    add(NodeEvent.lost(NOW, 1), made);
 
     Map<String, Set<String>> listed = new TreeMap<>();
     for (EventKind kind : EventKind.values()) {
@@ -69,7 +70,7 @@ class EventNamesTest {
   /** Clients of the first release refuse keys that they do not know. */
   @Test
   void whatIsSentToClientsHasNoSeverity() {
-    NodeEvent event = NodeEvent.assembled(NOW, "m");
+    NodeEvent event = Events.assembled(NOW, "m");
 
     assertThat(ControlJson.MAPPER.writeValueAsString(event)).doesNotContain("severity");
     assertThat(event.toJson()).contains("\"severity\":\"info\"");
@@ -84,16 +85,13 @@ class EventNamesTest {
   }
 
   /** What the static methods of a class make, which have no other event or array to start from. */
-  private static Stream<Object> factories(Class<?> type) {
-    return Arrays.stream(type.getDeclaredMethods())
+  private static List<Object> madeBy(Class<?> maker, Class<?> type) {
+    return Arrays.stream(maker.getDeclaredMethods())
         .filter(method -> Modifier.isStatic(method.getModifiers()) && !method.isSynthetic())
         .filter(method -> !Modifier.isPrivate(method.getModifiers()))
         .filter(method -> method.getReturnType() == type && !method.getName().equals("of"))
-        .map(EventNamesTest::call);
-  }
-
-  private static Iterable<Object> madeBy(Class<?> type) {
-    return factories(type).toList();
+        .map(EventNamesTest::call)
+        .toList();
   }
 
   private static Object call(Method method) {

@@ -382,15 +382,12 @@ class WaitChainsTest {
                     List.of(),
                     Optional.empty())),
             List.of(
-                new WaitSources.Away(
-                    "m",
-                    "its session was lost",
-                    WaitSources.Away.Cause.HALTED,
-                    OptionalLong.of(8100)),
-                new WaitSources.Away(
+                new AbsentArray(
+                    "m", "its session was lost", AbsentArray.Cause.HALTED, OptionalLong.of(8100)),
+                new AbsentArray(
                     "later",
                     "disk x is not there",
-                    WaitSources.Away.Cause.NEVER_IN_USE,
+                    AbsentArray.Cause.NEVER_IN_USE,
                     OptionalLong.empty())),
             List.of());
 

@@ -17,6 +17,7 @@ import io.mirrorctl.node.daemon.ArrayNames;
 import io.mirrorctl.node.daemon.ControlSocket;
 import io.mirrorctl.node.daemon.Node;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeIscsi;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
@@ -164,7 +165,7 @@ public final class NodeCommand extends DiskSubcommand {
             ? config(this.config.get(), console)
             : config(ScanConfig.NONE, List.of());
     if (check) {
-      Node.checkTargets(config);
+      NodeIscsi.check(config);
       for (WantedTarget target : config.targets().wanted()) {
         target.wrongSecrets().forEach(text -> console.note("%s", text));
       }
