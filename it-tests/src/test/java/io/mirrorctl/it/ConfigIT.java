@@ -4,7 +4,7 @@ import static io.mirrorctl.it.MemberFiles.mirrorctl;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.NodeClient;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;

@@ -2,9 +2,9 @@ package io.mirrorctl.it;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.node.daemon.ArrayDetail;
-import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.attach;
 import com.google.common.base.Splitter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.OwnJava;
+import io.mirrorctl.node.daemon.process.OwnJava;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;

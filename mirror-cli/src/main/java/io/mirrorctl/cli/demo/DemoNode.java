@@ -1,9 +1,9 @@
 package io.mirrorctl.cli.demo;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.NodeClient;
-import io.mirrorctl.node.daemon.OwnJava;
-import io.mirrorctl.node.daemon.ServerProcess;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.process.OwnJava;
+import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;

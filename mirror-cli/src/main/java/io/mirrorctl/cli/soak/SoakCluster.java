@@ -4,7 +4,7 @@ import com.google.common.collect.Iterables;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.node.daemon.ServerProcess;
+import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;

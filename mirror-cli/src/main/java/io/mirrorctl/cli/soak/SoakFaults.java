@@ -5,7 +5,7 @@ import io.mirrorctl.cli.soak.ArrayNodes.Incarnation;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
-import io.mirrorctl.node.daemon.ServerProcess;
+import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.EnumMap;

@@ -2,9 +2,9 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;

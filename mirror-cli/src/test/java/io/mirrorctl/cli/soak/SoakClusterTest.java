@@ -3,7 +3,7 @@ package io.mirrorctl.cli.soak;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.ServerProcess;
+import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;

@@ -55,7 +55,7 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
    *
    * @param names gives a node's name for its number; may block
    */
-  static ArrayLocks of(
+  public static ArrayLocks of(
       String name, String lockspace, LockTable table, IntFunction<String> names, Instant now) {
     var words = new Words(table, names, now);
     List<Entry> entries = new ArrayList<>();

@@ -10,7 +10,7 @@ public final class ArrayNames {
   private ArrayNames() {}
 
   /** Whether this can be one. */
-  static boolean isOne(String name) {
+  public static boolean isOne(String name) {
     return NAME.matcher(name).matches();
   }
 

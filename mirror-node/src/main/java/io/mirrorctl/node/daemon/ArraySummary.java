@@ -34,7 +34,7 @@ public record ArraySummary(
       ImmutableSet.of("failed", "halted", "path-lost");
 
   /** An array that the node is to have, and of which it knows no more. */
-  static ArraySummary waiting(String name) {
+  public static ArraySummary waiting(String name) {
     return new ArraySummary(
         name,
         Optional.empty(),
@@ -55,7 +55,7 @@ public record ArraySummary(
   }
 
   /** As clients of the first release know it. */
-  ArraySummary withoutSetName() {
+  public ArraySummary withoutSetName() {
     return new ArraySummary(
         name,
         Optional.empty(),
@@ -71,7 +71,7 @@ public record ArraySummary(
   }
 
   /** The array while it is not in use, as halted or path-lost. */
-  ArraySummary gone(String now) {
+  public ArraySummary gone(String now) {
     return new ArraySummary(
         name,
         setName,

@@ -6,14 +6,14 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /** JSON as it goes over the control socket. */
-final class ControlJson {
+public final class ControlJson {
   /** No request is longer, with its line break. */
-  static final int MAX_REQUEST_BYTES = 64 << 10;
+  public static final int MAX_REQUEST_BYTES = 64 << 10;
 
   private static final int MAX_DEPTH = 16;
 
   /** For both ends: it refuses keys nobody knows. */
-  static final JsonMapper MAPPER =
+  public static final JsonMapper MAPPER =
       JsonMapper.builder(
               JsonFactory.builder()
                   .streamReadConstraints(

@@ -12,7 +12,7 @@ import java.util.Optional;
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record DiskIoReport(String by, Optional<String> reason) {
-  static DiskIoReport ofProcess() {
+  public static DiskIoReport ofProcess() {
     Optional<String> refusal = Submissions.refusal();
     return new DiskIoReport(refusal.isPresent() ? "threads" : "aio", refusal);
   }

@@ -163,7 +163,7 @@ public enum EventKind {
   }
 
   /** Whether the event is of this kind. */
-  boolean matches(NodeEvent event) {
+  public boolean matches(NodeEvent event) {
     return toString().equals(event.event());
   }
 

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import static java.util.stream.Collectors.toSet;
 
+import io.mirrorctl.node.daemon.disks.DiskSearch;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;

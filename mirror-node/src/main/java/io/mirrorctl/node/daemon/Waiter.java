@@ -44,19 +44,19 @@ public record Waiter(
         List.of());
   }
 
-  Waiter in(String name) {
+  public Waiter in(String name) {
     return new Waiter(Optional.of(name), who, what, by, millis, atLeast, advice, because);
   }
 
-  Waiter by(String holder) {
+  public Waiter by(String holder) {
     return new Waiter(array, who, what, Optional.of(holder), millis, atLeast, advice, because);
   }
 
-  Waiter since(long waited) {
+  public Waiter since(long waited) {
     return new Waiter(array, who, what, by, OptionalLong.of(waited), false, advice, because);
   }
 
-  Waiter atLeast(long since) {
+  public Waiter atLeast(long since) {
     return new Waiter(array, who, what, by, OptionalLong.of(since), true, advice, because);
   }
 
@@ -64,12 +64,12 @@ public record Waiter(
     return new Waiter(array, who, what, by, millis, atLeast, Optional.of(text), because);
   }
 
-  Waiter because(List<Waiter> reasons) {
+  public Waiter because(List<Waiter> reasons) {
     return new Waiter(array, who, what, by, millis, atLeast, advice, reasons);
   }
 
   /** Whether it, or what it waits for, has lasted so long, or for a time that nobody knows. */
-  boolean hasLasted(long shortest) {
+  public boolean hasLasted(long shortest) {
     return millis.isEmpty()
         || millis.getAsLong() >= shortest
         || because.stream().anyMatch(reason -> reason.hasLasted(shortest));

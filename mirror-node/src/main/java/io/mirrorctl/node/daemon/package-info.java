@@ -1,5 +1,16 @@
 /**
- * The node process and what it is wired of.
+ * What a node is configured with, is asked, and answers. Its parts are in the packages below this
+ * one; each uses only those after it:
+ *
+ * <ul>
+ *   <li>{@code process} puts the parts together
+ *   <li>{@code commands} does what is asked over the {@code control} socket
+ *   <li>{@code status} reports over HTTP; {@code why} explains what waits
+ *   <li>{@code iscsi} serves arrays as LUNs
+ *   <li>{@code arrays} starts and stops arrays
+ *   <li>{@code disks} decides which disks are an array's
+ *   <li>{@code events} and {@code meter} record what happens
+ * </ul>
  *
  * <p>API: {@link NodeConfig}, {@link ScanConfig}, {@link TargetConfig}, {@link WantedArray}, {@link
  * NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link

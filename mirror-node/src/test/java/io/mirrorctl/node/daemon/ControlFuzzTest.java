@@ -4,8 +4,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import java.io.ByteArrayInputStream;
-import java.io.IOException;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
@@ -28,16 +26,6 @@ class ControlFuzzTest {
       }
     } catch (JacksonException e) {
       assertThat(e.getOriginalMessage()).isNotBlank();
-    }
-  }
-
-  /** What HTTP clients ask of a node. */
-  static void httpRequest(byte[] input) {
-    try {
-      HttpRequest request = HttpRequest.read(new ByteArrayInputStream(input));
-      assertThat(request.method()).isNotEmpty();
-    } catch (HttpRequest.Malformed | IOException e) {
-      assertThat(e.getMessage()).isNotBlank();
     }
   }
 }

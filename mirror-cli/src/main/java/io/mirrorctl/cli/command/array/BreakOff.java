@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.base;
 
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.node.daemon.Disks;
+import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;

@@ -4,7 +4,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.answer.PlainText;
-import io.mirrorctl.node.daemon.ServiceNotice;
+import io.mirrorctl.node.daemon.process.ServiceNotice;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.concurrent.CountDownLatch;

@@ -5,7 +5,7 @@ import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNames;
-import io.mirrorctl.node.daemon.Disks;
+import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.InvalidPathException;

@@ -3,9 +3,9 @@ package io.mirrorctl.cli.command.base;
 import io.mirrorctl.cli.output.ByteProgress;
 import io.mirrorctl.cli.output.Progress;
 import io.mirrorctl.node.answer.ByteSize;
-import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 
 /** Shows how far a node is with copying or comparing. */

@@ -2,9 +2,9 @@ package io.mirrorctl.cli.command.base;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.TimeSpan;
-import io.mirrorctl.node.daemon.NodeClient;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Waiter;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.util.HashSet;
 import java.util.List;

@@ -16,7 +16,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLogRead;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.Disks;
+import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;

@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.daemon.Disks;
+import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;

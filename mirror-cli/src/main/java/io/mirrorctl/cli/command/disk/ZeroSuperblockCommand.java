@@ -10,7 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.SuperblockErasure;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.OpenDisks;
+import io.mirrorctl.node.daemon.disks.OpenDisks;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;

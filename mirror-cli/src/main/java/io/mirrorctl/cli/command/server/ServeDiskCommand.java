@@ -11,7 +11,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.daemon.DiskServer;
+import io.mirrorctl.node.daemon.process.DiskServer;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -1,0 +1,209 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * Incoming disks that other nodes have announced to this one, and that it is to find: where the
+ * operator says they are, under the name that the adding node uses, or among the paths that this
+ * node looks at. Their device UUID decides. The adding node asks again and again, so a disk that it
+ * does not ask about any more is forgotten.
+ *
+ * <p>Threading: any thread.
+ */
+public final class AnnouncedDisks {
+  /** Several times as long as an adder waits before it asks again. */
+  private static final long STALE_MILLIS = Duration.ofSeconds(10).toMillis();
+
+  private final Disks disks;
+  private final DiskSearch search;
+  private final EventFeed events;
+  private final Env env;
+
+  /** Guarded by this. */
+  private final List<Announced> waiting = new ArrayList<>();
+
+  /** What is known of a disk; guarded by the outer class. */
+  private static final class Announced {
+    private final String array;
+    private final UUID device;
+    private final String disk;
+    private Optional<String> place = Optional.empty();
+    private boolean missing;
+    private long askedMillis;
+    private final long sinceMillis;
+
+    private Announced(DiskFinder.Announcement of, long now) {
+      sinceMillis = now;
+      array = of.array();
+      device = of.device();
+      disk = of.disk();
+    }
+
+    private boolean isOf(DiskFinder.Announcement other) {
+      return array.equals(other.array()) && device.equals(other.device());
+    }
+  }
+
+  /**
+   * A disk that this node is to find.
+   *
+   * @param name on the node that adds it
+   */
+  public record Searched(String name, String deviceUuid, long millis) {}
+
+  public AnnouncedDisks(Disks disks, DiskSearch search, EventFeed events, Env env) {
+    this.disks = disks;
+    this.search = search;
+    this.events = events;
+    this.env = env;
+  }
+
+  /** Disks that other nodes are adding to an array, and that were not found here yet. */
+  public synchronized List<Searched> searched(String array) {
+    dropStale();
+    return waiting.stream()
+        .filter(one -> one.array.equals(array))
+        .map(one ->
+            new Searched(one.disk, MdUuid.format(one.device), env.millis() - one.sinceMillis))
+        .toList();
+  }
+
+  /** Looks for a disk on behalf of an array. */
+  DiskFinder.Result find(DiskFinder.Announcement announcement, OpenDisks.Opener opener)
+      throws IOException {
+    Optional<String> said;
+    synchronized (this) {
+      Announced known = known(announcement);
+      if (known.missing) {
+        waiting.remove(known);
+        return new DiskFinder.Missing();
+      }
+      said = known.place;
+    }
+    Optional<String> place =
+        said.or(() -> sameName(announcement)).or(() -> search.find(announcement.device()));
+    if (place.isEmpty()) {
+      return new DiskFinder.NotFound();
+    }
+    BlockDevice found = opener.open(place.get());
+    synchronized (this) {
+      waiting.removeIf(one -> one.isOf(announcement));
+    }
+    return new DiskFinder.Found(found);
+  }
+
+  /** Lock held. Reports an announcement as an event the first time. */
+  private Announced known(DiskFinder.Announcement announcement) {
+    dropStale();
+    Announced known =
+        waiting.stream()
+            .filter(one -> one.isOf(announcement))
+            .findFirst()
+            .orElseGet(() -> begin(announcement));
+    known.askedMillis = env.millis();
+    return known;
+  }
+
+  private Announced begin(DiskFinder.Announcement announcement) {
+    var begun = new Announced(announcement, env.millis());
+    waiting.add(begun);
+    events.tell(
+        Events.diskAnnounced(
+            events.now(), announcement.array(), announcement.disk(), announcement.device()));
+    return begun;
+  }
+
+  private Optional<String> sameName(DiskFinder.Announcement announcement) {
+    String name;
+    try {
+      name = Disks.name(announcement.disk());
+    } catch (IllegalArgumentException e) {
+      return Optional.empty();
+    }
+    return uuid(name).filter(announcement.device()::equals).map(_ -> name);
+  }
+
+  private Optional<UUID> uuid(String disk) {
+    return disks.superblock(disk).map(Superblock::deviceUuid);
+  }
+
+  /**
+   * The operator says where the disk is that is being added to an array.
+   *
+   * @throws ArrayException if none is, or that is another disk
+   */
+  public void confirm(String array, String disk) throws ArrayException {
+    UUID found =
+        uuid(disk)
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "%s has no superblock that can be read here, so it is not the disk that is being added to %s"
+                        .formatted(disk, array)));
+    synchronized (this) {
+      List<Announced> of = of(array);
+      Announced announced =
+          of.stream()
+              .filter(one -> one.device.equals(found))
+              .findFirst()
+              .orElseThrow(() ->
+                  ArrayException.failed(
+                      "%s has the device UUID %s; being added to %s is %s"
+                          .formatted(
+                              disk,
+                              MdUuid.format(found),
+                              array,
+                              of.stream()
+                                  .map(one ->
+                                      "%s (%s)".formatted(MdUuid.format(one.device), one.disk))
+                                  .toList())));
+      announced.place = Optional.of(disk);
+    }
+  }
+
+  /**
+   * The operator says that the disk is not here, and will not be.
+   *
+   * @throws ArrayException if none is being added to the array
+   */
+  public synchronized void missing(String array) throws ArrayException {
+    of(array).forEach(one -> one.missing = true);
+  }
+
+  /** Lock held. */
+  private ImmutableList<Announced> of(String array) throws ArrayException {
+    dropStale();
+    ImmutableList<Announced> found =
+        waiting.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
+    if (found.isEmpty()) {
+      throw ArrayException.failed(
+          "no node is adding a disk to %s that this one has not found".formatted(array));
+    }
+    return found;
+  }
+
+  /** Lock held. */
+  private void dropStale() {
+    long now = env.millis();
+    waiting.removeIf(one -> now - one.askedMillis > STALE_MILLIS);
+  }
+}

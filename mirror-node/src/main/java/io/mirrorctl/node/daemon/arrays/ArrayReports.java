@@ -1,0 +1,173 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.resync.SyncProgress;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.cluster.Copier;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.SyncState;
+import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/** Describes an array that is in use, for {@code detail}, {@code status} and the status page. */
+public final class ArrayReports {
+  /** The action that makes checksums. Nothing waits for it, and nothing is wrong meanwhile. */
+  private static final String CHECKSUMS = "checksums";
+
+  private ArrayReports() {}
+
+  /**
+   * An array as it is now.
+   *
+   * @param gap what its node's configuration lacks to find it so again
+   */
+  public static ArrayDetail detail(NodeArray array, SlotNames slots, Optional<String> gap) {
+    ArrayStatus status = array.status();
+    Optional<SyncState> sync = slots.sync(array);
+    Optional<Checksums.Status> checksums = array.mirror().checksums().status();
+    return new ArrayDetail(
+        array.name(),
+        status.setName(),
+        MdUuid.format(status.uuid()),
+        "raid1",
+        status.sizeSectors() * SectorRange.SECTOR_BYTES,
+        state(status, sync),
+        status.readOnly(),
+        status.events(),
+        status.raidDisks(),
+        status.logicalBlockBytes(),
+        new ArrayDetail.Bitmap(
+            status.bitmapKind().name().toLowerCase(Locale.ROOT), status.bitmapChunkBytes()),
+        status.members().stream().map(member -> member(member, checksums)).toList(),
+        slots.of(array),
+        sync,
+        Stream.of(
+                array.notices().stream(),
+                array.namesake().stream(),
+                gap.stream(),
+                DiskIoReport.ofProcess().notice().stream())
+            .flatMap(notice -> notice)
+            .toList(),
+        checksums.map(on ->
+            new ArrayDetail.ChecksumState(
+                on.coveredBytes(),
+                array.shared().isPresent() ? "none" : on.verify().name().toLowerCase(Locale.ROOT),
+                on.unresolvedBlocks())));
+  }
+
+  private static ArrayDetail.Member member(
+      ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
+    return new ArrayDetail.Member(
+        member.state().receives() ? member.role() : -1,
+        member.disk(),
+        member.state().word(),
+        member.readErrors(),
+        member.badSectors() * SectorRange.SECTOR_BYTES,
+        member.writeMostly(),
+        member.state() instanceof MemberState.Faulty faulty
+            ? Optional.of(faulty.cause())
+            : Optional.empty(),
+        checksums.map(on -> on.wrongBlocks().getOrDefault(member.disk(), 0L)).orElse(0L));
+  }
+
+  /**
+   * One word for the array: the worst that is true.
+   *
+   * @param sync what this node or another one copies
+   */
+  public static String state(ArrayStatus status, Optional<SyncState> sync) {
+    List<MemberState> states =
+        status.members().stream().map(ArrayStatus.MemberStatus::state).toList();
+    if (states.stream().noneMatch(MemberState.InSync.class::isInstance)) {
+      return "failed";
+    }
+    if (states.stream().anyMatch(MemberState.Recovering.class::isInstance)) {
+      return "recovering";
+    }
+    if (status.degraded()) {
+      return "degraded";
+    }
+    if (status.neededChunks() > 0 || sync.filter(one -> one.work().equals("resync")).isPresent()) {
+      return "resyncing";
+    }
+    return status.dirtyChunks() > 0 ? "active" : "clean";
+  }
+
+  /** An array in one line. */
+  public static ArraySummary summary(
+      NodeArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
+    ArrayStatus status = array.status();
+    StringBuilder map = new StringBuilder("_".repeat(status.raidDisks()));
+    for (ArrayStatus.MemberStatus member : status.members()) {
+      if (member.state() instanceof MemberState.InSync) {
+        map.setCharAt(member.role(), 'U');
+      }
+    }
+    return new ArraySummary(
+        array.name(),
+        Optional.of(status.setName()),
+        state(status, sync),
+        status.readOnly(),
+        status.sizeSectors() * SectorRange.SECTOR_BYTES,
+        status.raidDisks(),
+        (int) map.chars().filter(c -> c == 'U').count(),
+        map.toString(),
+        slots,
+        sync,
+        array.namesake());
+  }
+
+  /** What another node copies or compares. */
+  static SyncState syncElsewhere(ArrayStatus status, Copier.Work work, String node) {
+    String action =
+        switch (work) {
+          case COPY -> isFilling(status) ? "recovery" : "resync";
+          case CHECK -> "check";
+          case FILL -> CHECKSUMS;
+        };
+    return new SyncState(action + " by " + node, 0, 0, -1, false, 0);
+  }
+
+  /** Checksums do not hide other work that waits for the end of a pause. */
+  public static Optional<SyncState> sync(ArrayStatus status, SyncThread sync) {
+    boolean settled = sync.isSettled();
+    return sync.progress()
+        .map(ArrayReports::progress)
+        .filter(state -> settled || !(makesChecksums(state) && state.paused()))
+        .or(() ->
+            sync.isPaused() && !sync.isIdle()
+                ? Optional.of(
+                    new SyncState(settled ? CHECKSUMS : waiting(status), 0, 0, -1, true, 0))
+                : Optional.empty());
+  }
+
+  private static SyncState progress(SyncProgress progress) {
+    return new SyncState(
+        progress.action(),
+        Math.floor(progress.percent() * 10) / 10,
+        progress.bytesPerSecond(),
+        progress.etaSeconds(),
+        progress.paused(),
+        progress.mismatchSectors() * 512);
+  }
+
+  private static String waiting(ArrayStatus status) {
+    return isFilling(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
+  }
+
+  private static boolean isFilling(ArrayStatus status) {
+    return status.members().stream().anyMatch(m -> m.state() instanceof MemberState.Recovering);
+  }
+
+  public static boolean makesChecksums(SyncState sync) {
+    return sync.work().equals(CHECKSUMS);
+  }
+}

@@ -1,0 +1,268 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.Mirror;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayIdentity;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.Coherence;
+import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.ArrayDecision;
+import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.SharedView;
+import io.mirrorctl.node.daemon.meter.MeteredDisk;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentMap;
+import java.util.function.Supplier;
+
+/**
+ * Assembles arrays: on a node of a cluster those with a clustered bitmap together with other nodes,
+ * all others for this node alone.
+ *
+ * <p>Threading: any thread.
+ */
+public final class ArrayStarter {
+  private final String node;
+  private final Duration diskTimeout;
+  private final Disks disks;
+  private final Optional<ClusterSeat> seat;
+  private final AnnouncedDisks announcements;
+  private final Env env;
+
+  /** Disks that somebody forced into a shared array: an array comes back with them by itself. */
+  private final Set<String> forced = ConcurrentHashMap.newKeySet();
+
+  /** Members that are open, by name. */
+  private final ConcurrentMap<String, MeteredDisk> open = new ConcurrentHashMap<>();
+
+  /**
+   * @param node what people call this node
+   * @param diskTimeout as in {@link ArrayOptions}
+   */
+  public ArrayStarter(
+      String node,
+      Duration diskTimeout,
+      Disks disks,
+      Optional<ClusterSeat> seat,
+      AnnouncedDisks announcements,
+      Env env) {
+    this.node = node;
+    this.diskTimeout = diskTimeout;
+    this.disks = disks;
+    this.seat = seat;
+    this.announcements = announcements;
+    this.env = env;
+  }
+
+  /**
+   * Assembles an array.
+   *
+   * @param notices gets what people should know about disks that could not be opened
+   */
+  Mirror start(NodeRequest.Assemble request, List<String> notices) throws IOException {
+    try {
+      if (seat.isPresent()) {
+        ArrayIdentity identity = identity(request);
+        if (identity.kind() == BitmapKind.CLUSTERED) {
+          return share(request, notices, identity, seat.get());
+        }
+      }
+      if (request.coherent()) {
+        throw new CommandException(
+            ExitCode.USAGE,
+            "%s: --coherent orders the requests of several nodes, but this array is for this node alone; leave it out"
+                .formatted(request.array()));
+      }
+      DeviceAccess access =
+          request.readOnly() ? new DeviceAccess.ReadOnly() : new DeviceAccess.Exclusive();
+      return LocalMirror.assemble(
+          request.array(),
+          open(request, disk -> metered(disks.open(disk, access)), notices),
+          options(request).claimedBy(node),
+          env);
+    } catch (ArrayException e) {
+      throw e.after(leftOut(notices)).about(request.array());
+    }
+  }
+
+  /** The disks without which an array is started, each with the reason. */
+  private static List<String> leftOut(List<String> notices) {
+    return notices.stream()
+        .filter(notice -> notice.startsWith(ArrayDecision.LEFT_OUT))
+        .map(notice -> notice.substring(ArrayDecision.LEFT_OUT.length()))
+        .toList();
+  }
+
+  private ArrayIdentity identity(NodeRequest.Assemble request) throws IOException {
+    try (OpenDisks looked = OpenDisks.open(disks, request.disks(), new DeviceAccess.ReadOnly())) {
+      return ArrayIdentity.read(looked.devices());
+    }
+  }
+
+  /** All disks, or, if the array is to start whatever is missing, those that can be opened. */
+  private List<BlockDevice> open(
+      NodeRequest.Assemble request, OpenDisks.Opener opener, List<String> notices)
+      throws IOException {
+    if (!request.run()) {
+      return OpenDisks.open(request.disks(), opener).devices();
+    }
+    Map<String, IOException> failed = new LinkedHashMap<>();
+    OpenDisks open = OpenDisks.openThose(request.disks(), opener, failed);
+    try {
+      for (Map.Entry<String, IOException> left : failed.entrySet()) {
+        if (Failure.of(left.getValue()).code() == ExitCode.PROTECTED) {
+          throw left.getValue();
+        }
+        Optional<Superblock> own = disks.superblock(left.getKey());
+        List<Superblock> opened = new ArrayList<>();
+        for (BlockDevice device : open.devices()) {
+          Disks.superblock(device).ifPresent(opened::add);
+        }
+        ArrayDecision.refuseNewer(left.getValue(), own, opened);
+        notices.add(ArrayDecision.LEFT_OUT + left.getValue().getMessage());
+      }
+      return open.devices();
+    } catch (IOException e) {
+      OpenDisks.closeAfter(open, e);
+      throw e;
+    }
+  }
+
+  private Mirror share(
+      NodeRequest.Assemble request, List<String> notices, ArrayIdentity identity, ClusterSeat in)
+      throws IOException {
+    if (request.readOnly()) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "%s: a shared array cannot be assembled read-only; to only look at it use a node without --cluster"
+              .formatted(request.array()));
+    }
+    ClusterNode joined = in.node();
+    OpenDisks.Opener any = openerFor(joined, in, identity.uuid());
+    OpenDisks.Opener opener = checked(any, request.force());
+    return joined.assemble(
+        request.array(),
+        open(request, opener, notices),
+        options(request),
+        request.coherent() ? Coherence.RANGE_LOCKS : Coherence.CLIENTS,
+        announced ->
+            announcements.find(
+                announced, // the adding node has checked the server that it names
+                disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)));
+  }
+
+  /** Opens only what all nodes see in the same way. */
+  private OpenDisks.Opener checked(OpenDisks.Opener opener, boolean force) {
+    return name -> {
+      BlockDevice disk = opener.open(name);
+      try {
+        if (force && !SharedView.isPromised(disk)) {
+          forced.add(disk.name());
+        }
+        if (!forced.contains(disk.name())) {
+          SharedView.check(disk);
+        }
+        return disk;
+      } catch (IOException | RuntimeException e) {
+        OpenDisks.closeAfter(disk, e);
+        throw e;
+      }
+    };
+  }
+
+  /**
+   * Refuses to let other nodes have the array too, if they might not see the same data.
+   *
+   * @param force somebody knows that they do
+   */
+  void checkShareable(NodeArray array, boolean force) throws IOException {
+    for (ArrayStatus.MemberStatus member : array.status().members()) {
+      Optional<MeteredDisk> disk = disk(member.disk());
+      if (disk.isPresent() && !SharedView.isPromised(disk.get())) {
+        if (!force) {
+          SharedView.check(disk.get());
+        }
+        forced.add(member.disk());
+      }
+    }
+  }
+
+  private OpenDisks.Opener openerFor(ClusterNode joined, ClusterSeat in, UUID array) {
+    var access = new DeviceAccess.SharedBy(in.cluster() + "/" + array);
+    var self = new NodeIdentity(joined.ensemble(), joined.self().node(), joined.self().number());
+    return in.hasReservations()
+        ? disk -> metered(disks.openReserved(disk, self))
+        : disk -> metered(disks.open(disk, access, self));
+  }
+
+  private MeteredDisk metered(BlockDevice device) {
+    var disk = new MeteredDisk(device, env.ticker(), gone -> open.remove(gone.name(), gone));
+    open.put(disk.name(), disk);
+    return disk;
+  }
+
+  /** A member that is in use, by the name that its array knows. */
+  Optional<MeteredDisk> disk(String name) {
+    return Optional.ofNullable(open.get(name));
+  }
+
+  /** The search for other arrays of the same names in the node's cluster, if it has one. */
+  Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
+    return seat.map(in -> new Namesakes(in, arrays, env));
+  }
+
+  /** All members that are in use. */
+  Collection<MeteredDisk> openDisks() {
+    return open.values();
+  }
+
+  /** What people call a node of the cluster. May block. */
+  String nameOf(int node) {
+    return seat.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
+  }
+
+  private ArrayOptions options(NodeRequest.Assemble request) {
+    return ArrayOptions.DEFAULT
+        .withReadOnly(request.readOnly())
+        .withRun(request.run())
+        .withForce(request.force())
+        .withDiskTimeout(diskTimeout);
+  }
+
+  /**
+   * Opens a disk that an array is to get.
+   *
+   * @param force whether to take it although other nodes might not see the same data there
+   */
+  BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
+    if (array.shared().isPresent() && seat.isPresent()) {
+      ClusterSeat in = seat.get();
+      UUID uuid = array.status().uuid();
+      return checked(openerFor(in.node(), in, uuid), force).open(disk);
+    }
+    return metered(disks.open(disk, new DeviceAccess.Exclusive()));
+  }
+}

@@ -1,0 +1,203 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.WriterLock;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The arrays that NBD clients of a node can only read, as they are LUNs.
+ *
+ * <p>Threading: any thread; nobody waits here for a disk, or for an array that comes or goes.
+ */
+public final class LunClaims {
+  private final NbdExports exports;
+
+  /** Guards what follows, and which clients may write to {@link #exports}. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private final Set<UUID> claimed = new HashSet<>();
+
+  /** By the names of exports; an array can have several, as when somebody looks at it. */
+  private final Map<String, Exported> exported = new HashMap<>();
+
+  /**
+   * An array under one of its names.
+   *
+   * @param users if other nodes may use it too
+   */
+  private record Exported(UUID array, Optional<SharedUsersLock> users) {}
+
+  LunClaims(NbdExports exports) {
+    this.exports = exports;
+  }
+
+  private Map<String, Exported> exported(UUID array) {
+    lock.lock();
+    try {
+      return ImmutableMap.copyOf(
+          Maps.filterValues(exported, export -> export.array().equals(array)));
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private List<SharedUsersLock> users(UUID array) {
+    return exported(array).values().stream().flatMap(export -> export.users().stream()).toList();
+  }
+
+  /**
+   * Offers an array to NBD clients.
+   *
+   * @param users of an array that other nodes may use too
+   */
+  void export(
+      UUID array,
+      String name,
+      BlockDevice device,
+      AttachLock attached,
+      Optional<SharedUsersLock> users) {
+    lock.lock();
+    try {
+      exported.keySet().retainAll(exports.names()); // the others are gone
+      exported.put(name, new Exported(array, users));
+      exports.add(
+          name,
+          device,
+          "mirrorctl array %s, UUID %s".formatted(name, MdUuid.format(array)),
+          claimed.contains(array),
+          attached,
+          users.<WriterLock>map(all -> all).orElse(WriterLock.OPEN));
+      if (claimed.contains(array)) {
+        keep(array);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** See {@link io.mirrorctl.node.targets.LunArrays#claim}. */
+  public void claim(UUID array) throws CommandException {
+    exported(array).keySet().forEach(exports::awaitLeaving);
+    Optional<Written> written = tryClaim(array);
+    if (written.isPresent()) {
+      throw refusal(written.get().export(), written.get().writers());
+    }
+  }
+
+  /** An export, and the clients that may write to it. */
+  private record Written(String export, List<String> writers) {}
+
+  /** Returns an export that prevents it; nothing has changed then. */
+  private Optional<Written> tryClaim(UUID array) {
+    lock.lock();
+    try {
+      for (String name : exported(array).keySet()) {
+        List<String> writers = exports.allowWrites(name, false);
+        if (!writers.isEmpty()) {
+          if (!claimed.contains(array)) {
+            allowWrites(array);
+          }
+          return Optional.of(new Written(name, writers));
+        }
+      }
+      keep(array);
+      return Optional.empty();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void allowWrites(UUID array) {
+    exported(array).keySet().forEach(name -> exports.allowWrites(name, true));
+  }
+
+  /** Lock held. */
+  private void keep(UUID array) {
+    claimed.add(array);
+    users(array).forEach(SharedUsersLock::keep);
+  }
+
+  /** See {@link io.mirrorctl.node.targets.LunArrays#claimEverywhere}. */
+  public void claimEverywhere(UUID array) throws IOException {
+    for (Map.Entry<String, Exported> export : exported(array).entrySet()) {
+      Optional<SharedUsersLock> users = export.getValue().users();
+      List<String> nodes = users.isPresent() ? users.get().awaitKept() : List.of();
+      if (!nodes.isEmpty()) {
+        throw refusal(export.getKey(), nodes.stream().map("to "::concat).toList());
+      }
+    }
+  }
+
+  private CommandException refusal(String name, List<String> writers) {
+    String attached;
+    try {
+      attached =
+          exports
+              .attachedBy(name)
+              .map(host ->
+                  " (host %s has attached it: run mirrorctl detach %s there)".formatted(host, name))
+              .orElse("");
+    } catch (IOException e) {
+      attached = ""; // it cannot be known now
+    }
+    return new CommandException(
+        ExitCode.PROTECTED,
+        "%s can be written to by NBD clients that are connected (%s), and they know nothing of what initiators reserve; disconnect them%s, or let both write with --shared-with-nbd"
+            .formatted(name, String.join(", ", writers), attached));
+  }
+
+  /** See {@link io.mirrorctl.node.targets.LunArrays#claimElsewhere}. */
+  public List<String> claimElsewhere(UUID array) {
+    lock.lock();
+    try {
+      keep(array);
+      return exported(array).keySet().stream()
+          .flatMap(name -> exports.admitOnlyReaders(name).stream())
+          .toList();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Whether no NBD client of any node can write to an array, and none will until {@link #release}.
+   */
+  public boolean isKept(UUID array) {
+    lock.lock();
+    try {
+      return claimed.contains(array)
+          && exported(array).keySet().stream()
+              .allMatch(name -> exports.allowWrites(name, false).isEmpty())
+          && users(array).stream().allMatch(SharedUsersLock::isKept);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** See {@link io.mirrorctl.node.targets.LunArrays#release}. */
+  public void release(UUID array) {
+    lock.lock();
+    try {
+      claimed.remove(array);
+      allowWrites(array);
+    } finally {
+      lock.unlock();
+    }
+    users(array).forEach(SharedUsersLock::release);
+  }
+}

@@ -1,0 +1,160 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.base.Splitter;
+import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
+import java.util.stream.Collectors;
+
+/**
+ * Finds shared arrays of other nodes that have the name of one of this node's and are not the same:
+ * clients that change nodes would get other data there. For that each node of a cluster writes down
+ * which arrays it has in use (docs/reference/formats.md, Records); nodes of the first release do
+ * not.
+ *
+ * <p>Threading: any thread; {@link #changed} one after the other.
+ */
+final class Namesakes {
+  private static final System.Logger LOG = System.getLogger(Namesakes.class.getName());
+
+  private final ClusterSeat seat;
+  private final Supplier<Collection<NodeArray>> arrays;
+  private final Executor sequence;
+  private final AtomicBoolean due = new AtomicBoolean();
+
+  /** The incarnation whose session reports changes; touched in the sequence. */
+  private Optional<Incarnation> told = Optional.empty();
+
+  /**
+   * @param arrays all that this node has in use at the moment
+   */
+  Namesakes(ClusterSeat seat, Supplier<Collection<NodeArray>> arrays, Env env) {
+    this.seat = seat;
+    this.arrays = arrays;
+    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+  }
+
+  /** An array has come or gone. Returns when that is written down, or cannot be. */
+  void changed() {
+    try {
+      ClusterNode node = seat.node();
+      write(records(node), node.self());
+      look();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "other nodes do not know of this one''s arrays: {0}", e.getMessage());
+    }
+  }
+
+  private static SharedRecords records(ClusterNode node) {
+    return new SharedRecords(node.lockspaces(), "arrays");
+  }
+
+  private List<NodeArray> shared() {
+    return arrays.get().stream().filter(array -> array.shared().isPresent()).toList();
+  }
+
+  private void look() {
+    if (due.compareAndSet(false, true)) {
+      sequence.execute(() -> {
+        due.set(false);
+        try {
+          look(seat.node());
+        } catch (IOException e) { // out of the cluster: it looks when an array is back
+          LOG.log(Level.DEBUG, "other nodes'' arrays are not known: {0}", e.getMessage());
+        }
+      });
+    }
+  }
+
+  private void look(ClusterNode node) throws IOException {
+    SharedRecords records = records(node);
+    Incarnation self = node.self();
+    if (!told.equals(Optional.of(self))) {
+      var _ = Await.answer(records.watch(this::look), "watching the arrays of other nodes");
+      node.membership().onViewChange(this::look);
+      told = Optional.of(self);
+    }
+    List<NodeArray> own = shared();
+    Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
+    for (Incarnation other :
+        Await.answer(node.membership().clusterInfo(), "who is there").active()) {
+      if (!own.isEmpty() && !other.equals(self)) {
+        others.put(other, read(records, other));
+      }
+    }
+    own.forEach(array -> compare(array, others));
+  }
+
+  private void write(SharedRecords records, Incarnation self) throws IOException {
+    List<NodeArray> own = shared();
+    String name = Integer.toString(self.node());
+    String text =
+        own.stream()
+            .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
+            .sorted()
+            .collect(Collectors.joining("", self.number() + "\n", ""));
+    Optional<SharedRecord> before = Await.answer(records.read(name), "the record of arrays");
+    if (own.isEmpty() && before.isPresent()) {
+      var _ = Await.answer(records.remove(name, before.get().version()), "the record of arrays");
+    } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
+      OptionalInt version =
+          before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
+      var _ = Await.answer(records.put(name, text, version), "the record of arrays");
+    }
+  }
+
+  /** What it has in use in this life. */
+  private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
+    Map<String, UUID> arrays = new HashMap<>();
+    String text =
+        Await.answer(records.read(Integer.toString(of.node())), "the record of arrays")
+            .map(SharedRecord::text)
+            .orElse("");
+    List<String> lines = text.lines().toList();
+    if (!lines.isEmpty() && lines.getFirst().equals(Long.toString(of.number()))) {
+      for (String line : lines.subList(1, lines.size())) {
+        List<String> words = Splitter.on(' ').limit(2).splitToList(line);
+        arrays.put(words.getLast(), UUID.fromString(words.getFirst()));
+      }
+    }
+    return arrays;
+  }
+
+  private void compare(NodeArray array, Map<Incarnation, Map<String, UUID>> others) {
+    String nodes =
+        others.entrySet().stream()
+            .filter(other -> {
+              UUID there = other.getValue().get(array.name());
+              return there != null && !there.equals(array.uuid());
+            })
+            .map(other -> seat.nameOf(other.getKey().node()))
+            .sorted()
+            .collect(Collectors.joining(", "));
+    Optional<String> notice =
+        nodes.isEmpty()
+            ? Optional.empty()
+            : Optional.of(
+                "another array has this name on %s: clients that change nodes find other data there; stop one of the two, and assemble it under another name"
+                    .formatted(nodes));
+    if (array.namesake(notice) && notice.isPresent()) {
+      LOG.log(Level.WARNING, "{0}: {1}", array.name(), notice.get());
+    }
+  }
+}

@@ -1,0 +1,154 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.node.daemon.disks.ArrayDecision;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Phaser;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Ensures that the next start of the node finds the disks that its arrays have now: records their
+ * names, and reports when the configuration does not cover them. Also records which hosts have the
+ * arrays attached.
+ *
+ * <p>Threading: any thread. Files are looked at and written on threads of the environment.
+ */
+public final class NextStart {
+  private static final System.Logger LOG = System.getLogger(NextStart.class.getName());
+
+  /** So long the end of the node waits for a file system at most. */
+  private static final long SECONDS = 10;
+
+  private final StartupArrays startup;
+  private final LastDisks last;
+  private final EventFeed events;
+  private final Env env;
+
+  /** What was reported about each array. */
+  private final Map<String, String> told = new ConcurrentHashMap<>();
+
+  /** This object, and all that is yet to be written. */
+  private final Phaser underWay = new Phaser(1);
+
+  public NextStart(StartupArrays startup, LastDisks last, EventFeed events, Env env) {
+    this.startup = startup;
+    this.last = last;
+    this.events = events;
+    this.env = env;
+  }
+
+  private void later(Runnable task) {
+    underWay.register();
+    env.ioWhenPossible(() -> {
+      try {
+        task.run();
+      } finally {
+        underWay.arriveAndDeregister();
+      }
+    });
+  }
+
+  /** Returns when all is written that was to be: the node ends after this. */
+  void awaitWritten() {
+    try {
+      var _ = underWay.awaitAdvanceInterruptibly(underWay.arrive(), SECONDS, TimeUnit.SECONDS);
+    } catch (TimeoutException e) {
+      LOG.log(
+          Level.WARNING, "what disks the arrays have may not be written down: it takes too long");
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** An array is in use, or something happened to it. */
+  void happened(NodeArray array, ArrayEvent event) {
+    boolean isAboutMembers =
+        event instanceof ArrayEvent.MemberAdded
+            || event instanceof ArrayEvent.MemberInSync
+            || event instanceof ArrayEvent.MemberFailed
+            || event instanceof ArrayEvent.MemberRemoved;
+    if (isAboutMembers) {
+      changed(array);
+    }
+  }
+
+  /** The array has other disks than before. */
+  void changed(NodeArray array) {
+    later(() -> look(array));
+  }
+
+  /**
+   * The lock knows the last host from before this start. But nodes that share the array record that
+   * together, and this node's own record is then no longer valid.
+   */
+  AttachLock attachLock(NodeArray array) {
+    if (array.shared().isPresent()) {
+      if (!last.claim(array.uuid()).equals(AttachLock.Claim.ELSEWHERE)) {
+        keep(array);
+        last.replace(array.uuid(), AttachLock.Claim.ELSEWHERE);
+        last.save();
+      }
+      return new SharedAttachLock(array.shared().get().lockspace(), env);
+    }
+    return AttachLock.ofThisProcess(
+        last.claim(array.uuid()),
+        claim -> {
+          if (claim.wasGivenUp()) {
+            last.replace(array.uuid(), claim);
+            later(last::save);
+            return true;
+          }
+          keep(array); // or the file has no place for the claim yet
+          return last.claimed(array.uuid(), claim); // before anything is written
+        });
+  }
+
+  private void keep(NodeArray array) {
+    if (!ArrayDecision.isLookedInto(array.request())) {
+      last.keep(array.name(), new LastDisks.Last(array.uuid(), names(array), array.holders()));
+    } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
+      // a look at some disks does not say that the others were given up
+      last.keep(array.name(), new LastDisks.Last(array.uuid(), names(array), ImmutableList.of()));
+    }
+  }
+
+  /**
+   * The names of its disks now, those that they keep, and those by which the array was asked for:
+   * if other disks have these after a boot, nobody has chosen them.
+   */
+  private static ImmutableList<String> names(NodeArray array) {
+    Set<String> names = new LinkedHashSet<>(array.usedDisks());
+    array.usedDisks().stream().map(DeviceNames.HOST::best).forEach(names::add);
+    array.usedDisks().stream().map(DeviceNames.HOST::present).forEach(names::add);
+    array.request().disks().stream().filter(DeviceNames.HOST::isKernels).forEach(names::add);
+    return ImmutableList.copyOf(names);
+  }
+
+  private void look(NodeArray array) {
+    keep(array);
+    Optional<String> gap = gap(array);
+    String before = gap.isPresent() ? told.put(array.name(), gap.get()) : told.remove(array.name());
+    if (gap.isPresent() && !gap.get().equals(before)) {
+      events.tell(Events.notConfigured(events.now(), array.name(), gap.get()), LOG, Level.WARNING);
+    }
+  }
+
+  /** What the configuration lacks to find the array as it is. */
+  Optional<String> gap(NodeArray array) {
+    return startup.gap(array.name(), array.uuid(), array.usedDisks());
+  }
+}

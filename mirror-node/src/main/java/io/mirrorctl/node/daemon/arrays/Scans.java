@@ -1,0 +1,318 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static java.util.stream.Collectors.toMap;
+
+import com.google.common.base.Strings;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.ScanResult;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.ScanDecision;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentSkipListMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+
+/**
+ * Takes the configured arrays into use: when the node starts, when it is asked to, and, for those
+ * whose disks were not there when it started, as soon as they are: tried after 1 s, then after
+ * pauses that grow to 4 s, and later to 30 s.
+ *
+ * <p>Disks can come up after the node does. So an array that may start without some of its disks
+ * does so only when the node has waited 30 s for them: a disk left out at once would need a re-add
+ * by hand.
+ *
+ * <p>Threading: any thread; one scan at a time.
+ */
+public final class Scans {
+  private static final System.Logger LOG = System.getLogger(Scans.class.getName());
+  private static final long FIRST_PAUSE_MILLIS = 1_000;
+  private static final long LONGEST_PAUSE_MILLIS = 30_000;
+
+  /** For so long after its start the node expects disks to come up. */
+  private static final long DISKS_MILLIS = 30_000;
+
+  private static final long LONGEST_PAUSE_FOR_DISKS_MILLIS = 4_000;
+
+  private final String node;
+  private final ScanConfig config;
+  private final DiskCatalog catalog;
+  private final ScanDecision.Looker looker;
+  private final NodeArrays arrays;
+  private final Env env;
+  private final long sinceMillis;
+  private final ReentrantLock scanning = new ReentrantLock();
+
+  /** Configured arrays that were not in use yet since the node started. */
+  private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
+
+  /** An array that is waited for. */
+  private static final class Missing {
+    private volatile String reason;
+
+    /** Set by the thread that stops the array, also while it is being assembled. */
+    private volatile boolean unwanted;
+
+    private Missing(String reason) {
+      this.reason = reason;
+    }
+  }
+
+  public Scans(
+      String node,
+      ScanConfig config,
+      DiskCatalog catalog,
+      ScanDecision.Looker looker,
+      NodeArrays arrays,
+      Env env) {
+    this.node = node;
+    this.config = config;
+    this.catalog = catalog;
+    this.looker = looker;
+    this.arrays = arrays;
+    this.env = env;
+    this.sinceMillis = env.millis();
+  }
+
+  /**
+   * Assembles the configured arrays. One that cannot be is tried again later; the node serves
+   * without it.
+   *
+   * @param unwanted asked before each array
+   */
+  public void begin(BooleanSupplier unwanted) throws InterruptedException {
+    if (config.arrays().isEmpty()) {
+      return;
+    }
+    for (ScanResult.Entry array : scan(asOfNow(config.arrays()), unwanted).arrays()) {
+      reason(array)
+          .ifPresent(reason -> {
+            LOG.log(
+                Level.WARNING,
+                "{0} is not in use yet, and is tried again: {1}",
+                array.name(),
+                reason);
+            missing.put(array.name(), new Missing(reason));
+          });
+    }
+    tryAfter(FIRST_PAUSE_MILLIS);
+  }
+
+  private boolean expectsDisks() {
+    return env.millis() - sinceMillis < DISKS_MILLIS;
+  }
+
+  /** What is tried by itself now, of arrays as they are configured. */
+  private List<WantedArray> asOfNow(List<WantedArray> wanted) {
+    return expectsDisks()
+        ? wanted.stream().map(array -> mayLeaveDisksBehind(array) ? whole(array) : array).toList()
+        : wanted;
+  }
+
+  /** Whether it may start without members that would be written to if they were there. */
+  private static boolean mayLeaveDisksBehind(WantedArray array) {
+    return array.run() && !array.readOnly();
+  }
+
+  private static WantedArray whole(WantedArray array) {
+    return new WantedArray(
+        array.name(), array.disks(), array.uuid(), false, array.readOnly(), array.coherent());
+  }
+
+  /** Why an array was not started by itself. */
+  private Optional<String> reason(ScanResult.Entry array) {
+    boolean waits =
+        expectsDisks()
+            && config.arrays().stream()
+                .anyMatch(one -> one.name().equals(array.name()) && mayLeaveDisksBehind(one));
+    return array
+        .reason()
+        .map(reason ->
+            waits && !reason.contains("--force") // what needs a person does not start by itself
+                ? "%s; as run: true says, it starts %d s after the node with the disks that are there"
+                    .formatted(reason, DISKS_MILLIS / 1000)
+                : reason);
+  }
+
+  private void tryAfter(long pause) {
+    if (!missing.isEmpty()) {
+      Future<?> _ =
+          env.timer()
+              .schedule(
+                  () -> env.ioWhenPossible(() -> tryMissing(pause)), pause, TimeUnit.MILLISECONDS);
+    }
+  }
+
+  private void tryMissing(long pause) {
+    if (arrays.hasEnded()) {
+      return;
+    }
+    try {
+      Map<String, Missing> tried = Map.copyOf(missing);
+      List<WantedArray> wanted =
+          config.arrays().stream().filter(array -> tried.containsKey(array.name())).toList();
+      for (ScanResult.Entry array : scan(asOfNow(wanted), arrays::hasEnded).arrays()) {
+        settle(array, tried.get(array.name()));
+      }
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}", e.getMessage());
+    } catch (RuntimeException e) {
+      LOG.log(Level.ERROR, "looking for arrays failed by a bug", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return;
+    }
+    if (!arrays.hasEnded()) {
+      tryAfter(
+          Math.min(
+              2 * pause, expectsDisks() ? LONGEST_PAUSE_FOR_DISKS_MILLIS : LONGEST_PAUSE_MILLIS));
+    }
+  }
+
+  private void settle(ScanResult.Entry array, Missing waited)
+      throws IOException, InterruptedException {
+    Optional<String> why = reason(array);
+    if (why.isPresent()) {
+      String reason = why.get();
+      if (!waited.reason.equals(reason) && !waited.unwanted) {
+        LOG.log(Level.WARNING, "{0} is not in use yet: {1}", array.name(), reason);
+      }
+      waited.reason = reason;
+      return;
+    }
+    missing.remove(array.name(), waited);
+    boolean ours = array.outcome() == ScanResult.Outcome.ASSEMBLED;
+    if (waited.unwanted && ours && arrays.runs(array.name())) {
+      arrays.stop(array.name());
+    }
+  }
+
+  /** Looks at the disks and assembles what is configured, or what is there. */
+  public ScanResult scan() throws IOException, InterruptedException {
+    if (config.disks().isEmpty() && config.arrays().isEmpty()) {
+      throw ArrayException.failed(
+          "node %s is not told where to look; start it with --config FILE in which disks: or arrays: says so"
+              .formatted(node));
+    }
+    ScanResult result = scan(config.arrays(), () -> false);
+    result.arrays().stream()
+        .filter(array -> array.reason().isEmpty())
+        .forEach(array -> missing.remove(array.name()));
+    return result;
+  }
+
+  /** Those that are wanted; or if there are none, all that are there. */
+  private ScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    scanning.lockInterruptibly();
+    try {
+      Map<String, UUID> running = running();
+      DiskSearch.Result look =
+          catalog.scan(
+              wanted.stream()
+                  .flatMap(array -> array.uuid().stream())
+                  .filter(uuid -> !running.containsValue(uuid))
+                  .toList());
+      List<ScanDecision> choices =
+          config.arrays().isEmpty()
+              ? ScanDecision.found(look, running, looker)
+              : ScanDecision.configured(wanted, look, running);
+      List<ScanResult.Entry> entries = new ArrayList<>();
+      for (ScanDecision choice : choices) {
+        if (unwanted.getAsBoolean()) {
+          break;
+        }
+        entries.add(carryOut(choice));
+      }
+      return new ScanResult(look.looked(), entries, look.leftOut());
+    } finally {
+      scanning.unlock();
+    }
+  }
+
+  private Map<String, UUID> running() {
+    return arrays.all().stream().collect(toMap(NodeArray::name, NodeArray::uuid));
+  }
+
+  private ScanResult.Entry carryOut(ScanDecision choice) throws InterruptedException {
+    return switch (choice.verdict()) {
+      case ScanDecision.Verdict.Running _ ->
+          entry(choice.name(), choice.uuid(), ScanResult.Outcome.RUNNING, null);
+      case ScanDecision.Verdict.Missing(String reason) ->
+          entry(choice.name(), choice.uuid(), ScanResult.Outcome.FAILED, reason);
+      case ScanDecision.Verdict.Foreign(String reason) ->
+          entry(choice.name(), choice.uuid(), ScanResult.Outcome.FOREIGN, reason);
+      case ScanDecision.Verdict.Start(NodeRequest.Assemble request) -> {
+        try {
+          UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
+          yield entry(choice.name(), Optional.of(uuid), ScanResult.Outcome.ASSEMBLED, null);
+        } catch (IOException e) {
+          String reason = Strings.nullToEmpty(e.getMessage());
+          String about = choice.name() + ": ";
+          yield entry(
+              choice.name(),
+              choice.uuid(),
+              ScanResult.Outcome.FAILED,
+              reason.startsWith(about) ? reason.substring(about.length()) : reason);
+        }
+      }
+    };
+  }
+
+  private static ScanResult.Entry entry(
+      String name, Optional<UUID> uuid, ScanResult.Outcome outcome, String reason) {
+    return new ScanResult.Entry(
+        name, uuid.map(MdUuid::format), outcome, Optional.ofNullable(reason));
+  }
+
+  /** Configured arrays that are not in use yet. */
+  public List<AbsentArray> missing() {
+    return missing.keySet().stream()
+        .flatMap(name ->
+            reason(name)
+                .map(why ->
+                    new AbsentArray(
+                        name, why, AbsentArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
+                .stream())
+        .toList();
+  }
+
+  /** The same after the arrays that were in use and come back. */
+  public List<AbsentArray> absent() {
+    return Stream.concat(
+            arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
+        .toList();
+  }
+
+  /** Why a configured array is not in use yet. */
+  public Optional<String> reason(String array) {
+    return Optional.ofNullable(missing.get(array))
+        .filter(_ -> !arrays.runs(array)) // somebody may have assembled it by hand
+        .map(waited -> waited.reason);
+  }
+
+  /** Tries this array no more; false if it was not waited for, or is in use all the same. */
+  public boolean forget(String array) {
+    Missing waited = missing.remove(array);
+    if (waited != null) {
+      waited.unwanted = true;
+    }
+    return waited != null && !arrays.runs(array);
+  }
+}

@@ -1,0 +1,126 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.SyncState;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * Which node has which slot of an array.
+ *
+ * @param self the name of this node
+ */
+public record SlotNames(String self, Optional<ClusterSeat> seat) {
+  private static final System.Logger LOG = System.getLogger(SlotNames.class.getName());
+
+  /** A status without what other nodes do is better than none. */
+  private static final Duration PATIENCE = Duration.ofSeconds(1);
+
+  /**
+   * What is copied or checked here, or else by another node, if ZooKeeper says so soon. The making
+   * of checksums comes last.
+   */
+  public Optional<SyncState> sync(NodeArray array) {
+    Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
+    try {
+      if (own.isPresent() && !ArrayReports.makesChecksums(own.get())) {
+        return own;
+      }
+      return syncElsewhere(array)
+          .filter(other -> own.isEmpty() || !ArrayReports.makesChecksums(other))
+          .or(() -> own);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "{0}", e.getMessage());
+      return own;
+    }
+  }
+
+  private Optional<SyncState> syncElsewhere(NodeArray array) throws IOException {
+    Optional<ClusterArray> shared = array.shared().filter(ClusterArray::isInUseElsewhere);
+    return shared.isEmpty()
+        ? Optional.empty()
+        : Await.answer(shared.get().copier(), PATIENCE, "asking which node copies")
+            .filter(copier -> copier.slot() != shared.get().slot())
+            .map(copier ->
+                ArrayReports.syncElsewhere(
+                    array.status(), copier.work(), nameOf(array, copier.slot())));
+  }
+
+  /**
+   * Whether no other node copies or checks, and no dead one has left anything to copy; false if
+   * ZooKeeper does not say. The making of checksums does not count.
+   */
+  public boolean areOthersIdle(NodeArray array) {
+    try {
+      return syncElsewhere(array).filter(sync -> !ArrayReports.makesChecksums(sync)).isEmpty()
+          && array.shared().stream()
+              .flatMap(shared -> shared.lockspace().view().slots().stream())
+              .noneMatch(SlotState.NeedsTakeover.class::isInstance);
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  public List<ArrayDetail.Slot> of(NodeArray array) {
+    ArrayStatus status = array.status();
+    if (status.bitmapKind() == BitmapKind.NONE) {
+      return List.of();
+    }
+    if (seat.isPresent() && array.shared().isPresent()) {
+      return of(array.shared().get(), seat.get(), status);
+    }
+    return List.of(
+        new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
+  }
+
+  /** Whose node has a slot of an array. */
+  public String nameOf(NodeArray array, int slot) {
+    return of(array).stream()
+        .filter(one -> one.slot() == slot)
+        .findFirst()
+        .map(ArrayDetail.Slot::node)
+        .orElse("of slot " + slot);
+  }
+
+  /** See {@link ClusterSeat#away}; none without a cluster. */
+  public List<AwayNode> awayNodes() throws IOException {
+    return seat.isPresent() ? seat.get().away() : List.of();
+  }
+
+  private static List<ArrayDetail.Slot> of(
+      ClusterArray array, ClusterSeat names, ArrayStatus status) {
+    List<ArrayDetail.Slot> found = new ArrayList<>();
+    List<SlotState> slots = array.lockspace().view().slots();
+    for (int slot = 0; slot < slots.size(); slot++) {
+      switch (slots.get(slot)) {
+        case SlotState.Free _ -> {}
+        case SlotState.Member member ->
+            found.add(
+                new ArrayDetail.Slot(
+                    slot,
+                    names.nameOf(member.node()),
+                    "active",
+                    slot == status.slot()
+                        ? OptionalLong.of(status.dirtyChunks())
+                        : OptionalLong.empty()));
+        case SlotState.NeedsTakeover gone ->
+            found.add(
+                new ArrayDetail.Slot(
+                    slot, names.nameOf(gone.node()), "needs-takeover", OptionalLong.empty()));
+      }
+    }
+    return found;
+  }
+}

@@ -1,0 +1,208 @@
+package io.mirrorctl.node.daemon.commands;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.NextBitmap;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.targets.KnownTargets;
+import java.io.IOException;
+import java.util.Locale;
+import java.util.Optional;
+
+/**
+ * Changes that an array can get only when it is stopped: of its kind of bitmap, which decides which
+ * nodes may use the array, and of its logical blocks, on which clients rely. Nobody else has it in
+ * use meanwhile, and it is taken into use anew. Threading: any thread.
+ */
+record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
+
+  /** Returns the array as it is in use then. */
+  NodeArray change(NodeArray array, NodeRequest.ChangeBitmap request)
+      throws IOException, InterruptedException {
+    NextBitmap next = checked(array, request);
+    if (isSo(array, next)) {
+      return array;
+    }
+    NodeArray now = array;
+    if (kind(array) != BitmapKind.NONE) {
+      now = changeBitmap(array, NextBitmap.NONE);
+      checkAlone(now, "bitmap");
+      if (kind(now) != BitmapKind.NONE) {
+        throw ArrayException.refused(
+            "another node has taken it into use meanwhile; its bitmap is as it was");
+      }
+    }
+    return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
+  }
+
+  /** Returns the array as it is in use then. */
+  NodeArray change(NodeArray array, NodeRequest.ChangeLogicalBlocks request)
+      throws IOException, InterruptedException {
+    int bytes = checked(array, request);
+    return bytes == array.status().logicalBlockBytes()
+        ? array
+        : arrays.changeAtStop(
+            array.name(),
+            "the size of its logical blocks was being changed",
+            mirror -> mirror.changeLogicalBlockSizeAtStop(bytes));
+  }
+
+  /** What {@link #change} would do; fails as it would. */
+  String wouldChange(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
+    int bytes = checked(array, request);
+    int now = array.status().logicalBlockBytes();
+    return bytes == now
+        ? "%s would stay as it is".formatted(array.name())
+        : "%s would have logical blocks of %d bytes instead of %d, and its clients would be disconnected"
+            .formatted(array.name(), bytes, now);
+  }
+
+  private int checked(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
+    checkAlone(array, "logical blocks");
+    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
+      throw ArrayException.failed( // it would not come back by itself
+          "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
+              .formatted(slots.self()));
+    }
+    array.mirror().checkLogicalBlockSize(request.bytes());
+    if (request.bytes() != array.status().logicalBlockBytes()) {
+      checkNoLun(array);
+      checkNotAttached(array);
+    }
+    return request.bytes();
+  }
+
+  /** What {@link #change} would do; fails as it would. */
+  String wouldChange(NodeArray array, NodeRequest.ChangeBitmap request) throws IOException {
+    NextBitmap next = checked(array, request);
+    return isSo(array, next)
+        ? "%s would stay as it is".formatted(array.name())
+        : "%s would have the bitmap %s instead of %s, and its clients would be disconnected"
+            .formatted(array.name(), word(next.kind()), word(kind(array)));
+  }
+
+  private NextBitmap checked(NodeArray array, NodeRequest.ChangeBitmap request) throws IOException {
+    checkAlone(array, "bitmap");
+    NextBitmap next = next(array, request);
+    if (!isSo(array, next)) {
+      checkNoInitiators(array);
+      if (next.kind() == BitmapKind.CLUSTERED) {
+        arrays.checkShareable(array, request.force());
+      }
+      array.mirror().checkBitmap(next);
+      if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
+        checkNotAttached(array); // its last host is recorded elsewhere after the change
+      }
+    }
+    return next;
+  }
+
+  private NodeArray changeBitmap(NodeArray array, NextBitmap next)
+      throws IOException, InterruptedException {
+    return arrays.changeAtStop(
+        array.name(), "its bitmap was being changed", mirror -> mirror.changeBitmapAtStop(next));
+  }
+
+  private static BitmapKind kind(NodeArray array) {
+    return array.status().bitmapKind();
+  }
+
+  private static String word(BitmapKind kind) {
+    return kind.name().toLowerCase(Locale.ROOT);
+  }
+
+  private static boolean isSo(NodeArray array, NextBitmap next) {
+    ArrayStatus now = array.status();
+    return now.bitmapKind() == next.kind()
+        && now.slots() == next.slots()
+        && now.bitmapChunkBytes() == next.chunkBytes();
+  }
+
+  private void checkAlone(NodeArray array, String what) throws IOException {
+    Optional<NodeArray> look =
+        arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
+    if (look.isPresent()) {
+      throw ArrayException.refused(
+          "its %s can change only while it is in use under one name, and it is as %s too; stop that first"
+              .formatted(what, look.get().name()));
+    }
+    if (array.shared().isPresent()) {
+      array.shared().get().catchUp();
+    }
+    String others =
+        slots.of(array).stream()
+            .filter(slot -> !slot.node().equals(slots.self()))
+            .map(slot ->
+                slot.node() + (slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+            .collect(joining(", "));
+    if (!others.isEmpty()) {
+      throw ArrayException.refused(
+          "its %s can change only while no other node has it in use, and these have: %s; stop it there first"
+              .formatted(what, others));
+    }
+    if (array.request().coherent()) {
+      throw ArrayException.failed(
+          "it was assembled with --coherent; stop it and assemble it without to change its "
+              + what);
+    }
+  }
+
+  /** Initiators take a disk that is away for a broken one. */
+  private void checkNoInitiators(NodeArray array) throws IOException {
+    Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
+    if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
+      throw ArrayException.refused(
+          "it has to be stopped for that, and is %s, which %s may be using; log out there first"
+              .formatted(lun.get(), String.join(", ", lun.get().initiators())));
+    }
+  }
+
+  /** Its blocks are those of the array as it was mapped. */
+  private void checkNoLun(NodeArray array) throws IOException {
+    Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
+    if (lun.isPresent()) {
+      throw ArrayException.refused(
+          "it is %s, whose blocks stay as they are; run mirrorctl target unmap %s %d first, and map it again afterwards"
+              .formatted(lun.get(), lun.get().target(), lun.get().lun().number()));
+    }
+  }
+
+  private void checkNotAttached(NodeArray array) throws IOException {
+    Optional<String> host = arrays.attachedBy(array.name());
+    if (host.isPresent()) {
+      throw ArrayException.refused(
+          "host %s has it attached, and could not go on with it then; run mirrorctl detach %s there first, or, if that host is gone for good, attach and detach it on another one"
+              .formatted(host.get(), array.name()));
+    }
+  }
+
+  private NextBitmap next(NodeArray array, NodeRequest.ChangeBitmap request) throws ArrayException {
+    ArrayStatus now = array.status();
+    long chunk = request.chunkBytes().orElse(now.bitmapChunkBytes());
+    return switch (request.kind()) {
+      case NONE -> NextBitmap.NONE;
+      case INTERNAL -> new NextBitmap(BitmapKind.INTERNAL, 1, "", chunk);
+      case CLUSTERED -> {
+        String cluster =
+            slots
+                .seat()
+                .orElseThrow(() ->
+                    ArrayException.failed(
+                        "node %s belongs to no cluster; start it with --cluster and --zookeeper to share the array"
+                            .formatted(slots.self())))
+                .cluster();
+        int usual =
+            now.bitmapKind() == BitmapKind.CLUSTERED ? now.slots() : MemberLayout.DEFAULT_NODES;
+        yield new NextBitmap(BitmapKind.CLUSTERED, request.slots().orElse(usual), cluster, chunk);
+      }
+    };
+  }
+}

@@ -1,0 +1,161 @@
+package io.mirrorctl.node.daemon.commands;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.DryRun;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * What changes would do, in words. They throw what the change would be refused with.
+ *
+ * <p>Threading: any thread; disks are opened and read.
+ */
+record DryRuns(NodeArrays arrays) {
+
+  String add(NodeArray array, NodeRequest.Add request) throws IOException {
+    try (BlockDevice disk = arrays.openFor(array, request.disk(), request.force())) {
+      return entry(array, request.disk(), dryRun(array).add(disk, request.force()));
+    }
+  }
+
+  String reAdd(NodeArray array, NodeRequest.ReAdd request) throws IOException {
+    if (array.has(request.disk())) {
+      return entry(array, request.disk(), dryRun(array).reAdd(request.disk()));
+    }
+    try (BlockDevice disk = arrays.openFor(array, request.disk(), false)) {
+      return entry(array, request.disk(), dryRun(array).reAdd(disk));
+    }
+  }
+
+  private static String entry(NodeArray array, String disk, DryRun.Entry entry) {
+    ArrayStatus status = array.status();
+    String size = ByteSize.text(status.sizeSectors() * SectorRange.SECTOR_BYTES);
+    return switch (entry) {
+          case NEW ->
+              "%s would be overwritten and become %s"
+                  .formatted(
+                      disk,
+                      status.degraded()
+                          ? "a member in place of one that is missing, filled with " + size
+                          : "a spare");
+          case KNOWN_TO_BITMAP ->
+              "%s would come back as the member it was; only what changed since would be copied"
+                  .formatted(disk);
+          case FILLED_ANEW ->
+              "%s would come back as the member it was; all %s would be copied"
+                  .formatted(disk, size);
+        }
+        + others(array);
+  }
+
+  private static String others(NodeArray array) {
+    return array.shared().isPresent()
+        ? "; the other nodes, which have to find it too, were not asked"
+        : "";
+  }
+
+  String replace(NodeArray array, NodeRequest.Replace request) throws IOException {
+    if (array.has(request.with())) {
+      dryRun(array).replaceWithSpare(request.disk(), request.with());
+    } else {
+      try (BlockDevice disk = arrays.openFor(array, request.with(), request.force())) {
+        dryRun(array).replace(request.disk(), disk, request.force());
+      }
+    }
+    return "%s would be overwritten and filled while %s stays in use, which would become faulty then%s"
+        .formatted(request.with(), request.disk(), others(array));
+  }
+
+  String remove(NodeArray array, NodeRequest.Remove request) throws IOException {
+    dryRun(array).remove(request.disk());
+    return "%s would be let go of and closed".formatted(request.disk());
+  }
+
+  String grow(NodeArray array, NodeRequest.Grow request) throws IOException {
+    List<String> changes = new ArrayList<>();
+    ArrayStatus status = array.status();
+    if (request.members().isPresent()) {
+      int count = request.members().getAsInt();
+      dryRun(array).growMembers(count);
+      changes.add("%d members instead of %d".formatted(count, status.raidDisks()));
+    }
+    if (request.sizeBytes().isPresent()) {
+      long sectors = DiskCommands.sectors(array, request);
+      dryRun(array).growSize(sectors, request.force());
+      changes.add(
+          "%s instead of %s"
+              .formatted(
+                  ByteSize.text(sectors * SectorRange.SECTOR_BYTES),
+                  ByteSize.text(status.sizeSectors() * SectorRange.SECTOR_BYTES)));
+    }
+    return "%s would have %s".formatted(array.name(), String.join(" and ", changes));
+  }
+
+  /** What an ejection would do. */
+  static String eject(ClusterMembers members, List<AwayNode> away, NodeRequest.Eject request)
+      throws ArrayException {
+    Optional<AwayNode> lost =
+        away.stream()
+            .filter(AwayNode::lost)
+            .filter(node -> isMeant(request, node.name(), node.number()))
+            .findFirst();
+    if (lost.isPresent()) {
+      return "%s, which died, would not be expected back any more".formatted(lost.get().name());
+    }
+    ClusterMembers.Member victim =
+        members.nodes().stream()
+            .filter(node -> isMeant(request, node.name(), node.number()))
+            .findFirst()
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "cluster %s has no node %s; it has %s"
+                        .formatted(
+                            members.cluster(),
+                            request.node(),
+                            members.nodes().stream()
+                                .map(ClusterMembers.Member::name)
+                                .collect(joining(", ")))));
+    if (victim.name().equals(members.self())) {
+      throw ArrayException.failed(
+          "node %s cannot eject itself; leave does what it can".formatted(victim.name()));
+    }
+    String slots =
+        victim.slots().stream()
+            .map(slot -> "slot %d of %s".formatted(slot.slot(), slot.array()))
+            .collect(joining(", "));
+    return "%s (number %d, incarnation %d, %s) would be ejected and its clients get errors; %s"
+        .formatted(
+            victim.name(),
+            victim.number(),
+            victim.incarnation(),
+            victim.state(),
+            slots.isEmpty()
+                ? "it shares no array with this node"
+                : slots
+                    + " would be taken over when its lease is over"
+                    + (request.fenced()
+                        ? ""
+                        : " and the fence command, if there is one, says yes"));
+  }
+
+  private static boolean isMeant(NodeRequest.Eject request, String name, int number) {
+    return request.node().equals(name) || request.node().equals(Integer.toString(number));
+  }
+
+  private static DryRun dryRun(NodeArray array) {
+    return array.members().dryRun();
+  }
+}

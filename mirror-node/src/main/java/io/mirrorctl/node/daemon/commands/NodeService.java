@@ -1,0 +1,299 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.Operations;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.NodeRequest.Outcome;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.why.Insight;
+import io.mirrorctl.node.targets.KnownTargets;
+import java.io.IOException;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/**
+ * Does what clients ask of this node.
+ *
+ * <p>Threading: any thread; requests that take long hold nothing that others need.
+ */
+public final class NodeService {
+  private final SlotNames slots;
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final NodeIscsi iscsi;
+  private final Insight insight;
+  private final Supplier<List<Endpoint>> nbd;
+  private final DiskCommands disks;
+  private final Waits waits;
+  private final Monitoring monitoring;
+  private final PresentConfig config;
+
+  /**
+   * @param nbd where the node offers its arrays, with the ports that the system chose
+   */
+  public NodeService(
+      NodeConfig config,
+      SlotNames slots,
+      NodeArrays arrays,
+      Scans scans,
+      NodeIscsi iscsi,
+      Insight insight,
+      AnnouncedDisks announcements,
+      Supplier<List<Endpoint>> nbd,
+      EventFeed events,
+      Env env) {
+    this.slots = slots;
+    this.arrays = arrays;
+    this.scans = scans;
+    this.iscsi = iscsi;
+    this.insight = insight;
+    this.nbd = nbd;
+    this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
+    this.waits = new Waits(arrays, slots, events, env);
+    this.monitoring = new Monitoring(arrays, scans, slots, iscsi, events, env);
+    this.config = new PresentConfig(config, arrays, scans, nbd);
+  }
+
+  /** Carries a request out and returns the answer. */
+  @SuppressWarnings("unchecked")
+  public // answer() gives each request what it names
+  <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    try (var _ = insight.begin(request)) {
+      return (A) answer(request, listener);
+    }
+  }
+
+  private Object answer(NodeRequest<?> request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    return switch (request) {
+      case NodeRequest.Assemble r -> {
+        NodeArray array = arrays.assemble(r, Optional.empty());
+        iscsi.arraysChanged();
+        yield detail(array);
+      }
+      case NodeRequest.Scan _ -> scans.scan();
+      case NodeRequest.Stop r -> {
+        if (!scans.forget(r.array())) {
+          checkUnused(r.array());
+          arrays.stop(r.array());
+          iscsi.arraysChanged();
+        }
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Detail r -> detail(r.array());
+      case NodeRequest.Status r ->
+          r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();
+      case NodeRequest.Add r -> detail(disks.add(r, listener));
+      case NodeRequest.Confirm r -> detail(disks.confirm(r));
+      case NodeRequest.Fail r -> changed(disks.fail(r));
+      case NodeRequest.Remove r -> changed(disks.remove(r));
+      case NodeRequest.ReAdd r -> detail(disks.reAdd(r, listener));
+      case NodeRequest.Replace r -> detail(disks.replace(r, listener));
+      case NodeRequest.Grow r -> changed(disks.grow(r));
+      case NodeRequest.ChangeBitmap r -> detail(disks.changeBitmap(r));
+      case NodeRequest.ChangeLogicalBlocks r -> detail(disks.changeLogicalBlocks(r));
+      case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
+      case NodeRequest.Scrub r -> waits.scrub(r, listener);
+      case NodeRequest.Sync r -> sync(r);
+      case NodeRequest.Wait r -> detail(waits.await(r, listener));
+      case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
+      case NodeRequest.DryRun(NodeRequest.Eject eject) ->
+          new Outcome(DryRuns.eject(seat().members(), seat().away(), eject));
+      case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
+      case NodeRequest.NbdAddresses _ ->
+          nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
+      case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
+      case NodeRequest.Config _ -> config.keys();
+      case NodeRequest.Members _ -> seat().members();
+      case NodeRequest.AwayNodes _ -> seat().away();
+      case NodeRequest.Fencing _ -> seat().operations().fencing();
+      case NodeRequest.Quorum _ -> seat().operations().quorum();
+      case NodeRequest.Locks r -> insight.locks(r.array());
+      case NodeRequest.Why r -> insight.why(r.array());
+      case NodeRequest.Eject r -> new Outcome(seat().operations().eject(r.node(), r.fenced()));
+      case NodeRequest.Regroup _ -> new Outcome(seat().operations().regroup());
+      case NodeRequest.RequireFencing r ->
+          new Outcome(seat().operations().requireFencing(r.required()));
+      case NodeRequest.Unreachable r ->
+          new Outcome(seat().operations().reportUnreachable(r.node()));
+      case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
+      case NodeRequest.Leave r -> leave(r.shutdown());
+      case NodeRequest.Targets _ -> iscsi.list();
+      case NodeRequest.Heads _ -> iscsi.targets().known().heads(dying());
+      case NodeRequest.Failover _ -> new Outcome(iscsi.targets().operations().ofHeads().failOver());
+      case NodeRequest.Failback _ -> new Outcome(iscsi.targets().operations().ofHeads().failBack());
+      case NodeRequest.Prefer r ->
+          new Outcome(iscsi.targets().operations().ofHeads().prefer(r.array(), r.node()));
+      case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
+      case NodeRequest.ForgetHead r -> new Outcome(iscsi.targets().operations().forget(r.node()));
+      case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
+    };
+  }
+
+  private ArrayDetail detail(String array) throws IOException {
+    Optional<String> missing = scans.reason(array);
+    if (missing.isPresent()) {
+      throw ArrayException.failed(
+          "%s is not in use yet, which is tried again until stop %s: %s"
+              .formatted(array, array, missing.get()));
+    }
+    return detail(arrays.find(array));
+  }
+
+  private ArrayDetail detail(NodeArray array) {
+    return ArrayReports.detail(array, slots, arrays.gap(array));
+  }
+
+  /** After a change that brings no disk in. */
+  private ArrayDetail changed(NodeArray array) {
+    return ArrayReports.detail(array, slots, Optional.empty());
+  }
+
+  private List<ArraySummary> status() {
+    return Stream.of(
+            arrays.all().stream()
+                .map(array -> ArrayReports.summary(array, slots.of(array), slots.sync(array))),
+            arrays.away().stream().map(AwayArray::summary),
+            scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
+        .flatMap(all -> all)
+        .sorted(Comparator.comparing(ArraySummary::name))
+        .toList();
+  }
+
+  /** Another node may just have stopped it, too. */
+  private static boolean isInUseElsewhere(NodeArray array) throws IOException {
+    Optional<ClusterArray> shared = array.shared();
+    if (shared.filter(ClusterArray::isInUseElsewhere).isEmpty()) {
+      return false;
+    }
+    shared.get().catchUp();
+    return shared.get().isInUseElsewhere();
+  }
+
+  /** Hosts may hold data that they have not written yet. */
+  private void checkUnused(String name) throws IOException {
+    if (!arrays.runs(name)) {
+      return;
+    }
+    NodeArray array = arrays.find(name);
+    Optional<String> host = arrays.connectedHost(name);
+    if (host.isPresent() && !isInUseElsewhere(array)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%1$s is not stopped: %2$s has it attached, and a file system there would wait for it; first, on %2$s: mirrorctl detach %1$s. If %2$s is dead, try again in 10 s"
+              .formatted(name, host.get()));
+    }
+    Optional<KnownTargets.Use> use =
+        iscsi.use(array.uuid()).filter(lun -> lun.lun().takes(name, array.request().readOnly()));
+    if (use.isPresent() && !use.get().initiators().isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s is not stopped: it is %s, and %s may be using it; log out there, or take it away with mirrorctl target unmap %s %d"
+              .formatted(
+                  name,
+                  use.get(),
+                  String.join(", ", use.get().initiators()),
+                  use.get().target(),
+                  use.get().lun().number()));
+    }
+  }
+
+  private ClusterSeat seat() throws IOException {
+    return slots
+        .seat()
+        .orElseThrow(() ->
+            ArrayException.failed(
+                "node %s belongs to no cluster; start it with --cluster and --zookeeper"
+                    .formatted(slots.self())));
+  }
+
+  /** The incarnations whose death is not sure yet, and what it waits for. */
+  private Map<Long, String> dying() throws IOException {
+    Map<Long, String> dying = new HashMap<>();
+    if (slots.seat().isPresent()) {
+      for (ClusterMembers.Member node : slots.seat().get().members().nodes()) {
+        node.waiting().ifPresent(why -> dying.put(node.incarnation(), why));
+      }
+    }
+    return dying;
+  }
+
+  private String setQuorumOwner(Optional<String> node) throws IOException {
+    Operations operations = seat().operations();
+    return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
+  }
+
+  private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
+    ClusterSeat seat = seat();
+    seat.prepareToLeave();
+    iscsi.endHead(); // while the arrays are there, so that no initiator finds its disk broken
+    try {
+      arrays.stopShared();
+    } finally {
+      if (shutdown) {
+        seat.shutdown();
+      } else {
+        seat.leave();
+      }
+    }
+    String done =
+        shutdown
+            ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits for it; its machine can go down"
+            : "node %s has left cluster %s, and runs on for its other arrays; start it again to have it back";
+    return new Outcome(done.formatted(slots.self(), seat.cluster()));
+  }
+
+  private ArrayDetail sync(NodeRequest.Sync request) throws IOException {
+    NodeArray array = arrays.find(request.array());
+    SyncThread sync = array.sync();
+    if (request.min().isPresent() || request.max().isPresent()) {
+      SyncSpeed now = sync.speed();
+      try {
+        sync.speed(
+            new SyncSpeed(
+                request.min().orElse(now.minBytesPerSecond()),
+                request.max().orElse(now.maxBytesPerSecond())));
+      } catch (IllegalArgumentException e) {
+        throw new CommandException(ExitCode.USAGE, e.getMessage(), e);
+      }
+    }
+    if (request.pause()) {
+      sync.pause();
+    }
+    if (request.cancel()) {
+      sync.cancelScrub();
+    }
+    if (request.resume()) {
+      sync.resume();
+    }
+    return detail(array);
+  }
+}

@@ -1,0 +1,125 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.DiskPatterns;
+import io.mirrorctl.node.daemon.disks.Reassembly;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/**
+ * What runs on a node now, in the form of its configuration file: a node that starts from that does
+ * the same.
+ *
+ * <p>Threading: any thread.
+ *
+ * @param nbd where the node offers its arrays, with the ports that the system chose
+ */
+record PresentConfig(
+    NodeConfig config, NodeArrays arrays, Scans scans, Supplier<List<Endpoint>> nbd) {
+  private static final String NBD = "nbd";
+
+  /** The keys of the file, in order, with their values. */
+  Map<String, Object> keys() {
+    Map<String, Object> keys = new LinkedHashMap<>();
+    keys.put("name", config.name());
+    keys.putAll(config.settings());
+    if (keys.containsKey(NBD)) {
+      keys.put(NBD, nbd.get().stream().map(Endpoint::toString).toList());
+    }
+    Set<String> disks = new LinkedHashSet<>();
+    config.scan().disks().stream().map(PresentConfig::lasting).forEach(disks::add);
+    List<Map<String, Object>> entries = wanted(disks).stream().map(PresentConfig::entry).toList();
+    Object targets = keys.remove("targets");
+    if (!disks.isEmpty()) {
+      keys.put("disks", disks);
+    }
+    if (!entries.isEmpty()) {
+      keys.put("arrays", entries);
+    }
+    if (targets != null) {
+      keys.put("targets", targets);
+    }
+    return keys;
+  }
+
+  private static String lasting(String pattern) {
+    return DeviceNames.HOST.isKernels(pattern) && !DiskPatterns.isWild(pattern)
+        ? DeviceNames.HOST.pattern(pattern)
+        : pattern;
+  }
+
+  /**
+   * The arrays that are in use, those that were and come back, and those that are waited for.
+   *
+   * @param places where the node looks for disks; gets what is missing there
+   */
+  private List<WantedArray> wanted(Set<String> places) {
+    List<WantedArray> all = new ArrayList<>();
+    for (NodeArray array : arrays.all()) {
+      if (arrays.find(array.uuid()).count() > 1) { // a UUID names one array in a file
+        List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
+        all.add(wanted(array.request(), disks, Optional.empty()));
+      } else {
+        cover(array.usedDisks(), places);
+        all.add(wanted(array.request(), List.of(), Optional.of(array.uuid())));
+      }
+    }
+    for (AwayArray gone : arrays.away()) {
+      Reassembly back = gone.reassembly();
+      cover(back.request().disks(), places);
+      all.add(wanted(back.request(), List.of(), Optional.of(back.array())));
+    }
+    scans.missing().forEach(missing -> configured(missing.array()).ifPresent(all::add));
+    return all;
+  }
+
+  /** That an array was started without a disk once is no reason to do so again. */
+  private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
+    boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
+    return new WantedArray(array.array(), disks, uuid, run, array.readOnly(), array.coherent());
+  }
+
+  private Optional<WantedArray> configured(String name) {
+    return config.scan().arrays().stream().filter(array -> array.name().equals(name)).findFirst();
+  }
+
+  /** Adds where these disks will be after the next boot, as far as that is missing. */
+  private static void cover(List<String> disks, Set<String> places) {
+    List<String> covered = DiskPatterns.expand(List.copyOf(places));
+    disks.stream()
+        .filter(disk -> !DiskPatterns.isAmong(disk, covered))
+        .map(DeviceNames.HOST::pattern)
+        .forEach(places::add);
+  }
+
+  private static Map<String, Object> entry(WantedArray array) {
+    Map<String, Object> entry = new LinkedHashMap<>();
+    entry.put("name", array.name());
+    array
+        .uuid()
+        .ifPresentOrElse(
+            uuid -> entry.put("uuid", MdUuid.format(uuid)),
+            () -> entry.put("disks", array.disks()));
+    entry.put("coherent", array.coherent());
+    entry.put("readonly", array.readOnly());
+    entry.put("run", array.run());
+    entry.values().removeIf(Boolean.FALSE::equals);
+    return entry;
+  }
+}

@@ -1,0 +1,189 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.resync.ScrubReport;
+import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Requests that last as long as something is copied or compared, and report its progress.
+ *
+ * <p>Threading: any thread.
+ */
+record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
+  /** How often a client hears how far it has come, and the node looks whether it is over. */
+  private static final long TICK_MILLIS = 200;
+
+  /** Compares all members; cancelled if that ends early. */
+  ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    NodeArray array = arrays.find(request.array());
+    SyncThread sync = array.sync();
+    Scrubbing.Correction correction = correction(request);
+    CompletableFuture<ScrubReport> result = sync.scrub(correction);
+    try {
+      return result(awaitReport(array, result, listener), correction);
+    } finally {
+      if (!result.isDone()) {
+        sync.cancelScrub();
+      }
+    }
+  }
+
+  private static Scrubbing.Correction correction(NodeRequest.Scrub request) {
+    if (!request.repair()) {
+      return request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
+    }
+    return request.from().isPresent()
+        ? new Scrubbing.Correction.FromDisk(request.from().get())
+        : new Scrubbing.Correction.FromReader();
+  }
+
+  private ScrubReport awaitReport(
+      NodeArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    while (true) {
+      try {
+        return result.get(TICK_MILLIS, TimeUnit.MILLISECONDS);
+      } catch (TimeoutException _) {
+        tick(array, listener);
+      } catch (ExecutionException e) {
+        throw new IOException(e.getCause().getMessage(), e.getCause());
+      }
+    }
+  }
+
+  private void tick(NodeArray array, ControlServer.Listener listener) throws IOException {
+    var state = slots.sync(array);
+    if (state.isPresent()) {
+      listener.progress(state.get());
+    } else {
+      listener.heartbeat();
+    }
+  }
+
+  /** Returns the array when it has got there. */
+  NodeArray await(NodeRequest.Wait request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    NodeArray array = arrays.find(request.array());
+    long end =
+        request.timeoutMillis().isPresent()
+            ? env.millis() + request.timeoutMillis().getAsLong()
+            : Long.MAX_VALUE;
+    try (EventFeed.Subscription changes = events.subscribe()) {
+      while (!isThereToStay(array, request.until())) {
+        long left = end - env.millis();
+        if (left <= 0) {
+          throw new IOException(
+              "%s is not %s after %d ms"
+                  .formatted(
+                      array.name(),
+                      switch (request.until()) {
+                        case IDLE -> "idle";
+                        case IN_SYNC -> "in sync";
+                        case CHECKSUMS -> "covered by checksums";
+                      },
+                      request.timeoutMillis().orElse(0)));
+        }
+        tick(array, listener);
+        changes.next(Math.min(TICK_MILLIS, left));
+      }
+    }
+    return array;
+  }
+
+  /** A node that takes over from a dead one begins to copy a moment later. */
+  private boolean isThereToStay(NodeArray array, NodeRequest.Wait.Until until)
+      throws IOException, InterruptedException {
+    if (!isThere(array, until)) {
+      return false;
+    }
+    if (array.shared().filter(ClusterArray::isInUseElsewhere).isEmpty()) {
+      return true;
+    }
+    env.sleep(Duration.ofMillis(TICK_MILLIS));
+    return isThere(array, until);
+  }
+
+  private boolean isThere(NodeArray array, NodeRequest.Wait.Until until) throws IOException {
+    if (arrays.find(array.name()) != array) {
+      throw ArrayException.failed(array.name() + " was stopped meanwhile");
+    }
+    boolean idle = array.sync().isSettled() && slots.areOthersIdle(array);
+    ArrayStatus status = array.status();
+    if (until == NodeRequest.Wait.Until.IDLE || !idle) {
+      return idle;
+    }
+    if (until == NodeRequest.Wait.Until.CHECKSUMS && isCovered(array, status)) {
+      return true;
+    }
+    if (status.degraded()) {
+      throw ArrayException.failed(
+          array.name() + " is degraded and nothing is filling the gap; add a disk");
+    }
+    return until == NodeRequest.Wait.Until.IN_SYNC;
+  }
+
+  private static boolean isCovered(NodeArray array, ArrayStatus status) throws ArrayException {
+    Checksums.Status checksums =
+        array
+            .mirror()
+            .checksums()
+            .status()
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "%1$s has no checksums; mirrorctl grow %1$s --checksums on adds them"
+                        .formatted(array.name())));
+    boolean covered = checksums.coveredBytes() >= status.sizeSectors() * SectorRange.SECTOR_BYTES;
+    if (!covered && status.readOnly()) {
+      throw ArrayException.failed(
+          array.name()
+              + " was assembled read-only, so no checksums are made; stop it and assemble it without --readonly");
+    }
+    return covered;
+  }
+
+  private static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
+    long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
+    boolean mends =
+        correction instanceof Scrubbing.Correction.Mend
+            || correction instanceof Scrubbing.Correction.FromReader;
+    return new ScrubResult(
+        report.action(),
+        report.complete(),
+        report.checkedSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatchSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatches().stream().map(Waits::range).toList(),
+        report.checksumErrorSectors() * SectorRange.SECTOR_BYTES,
+        proven,
+        mends ? proven : 0);
+  }
+
+  private static ScrubResult.Range range(Mismatch mismatch) {
+    return new ScrubResult.Range(
+        mismatch.range().start(),
+        mismatch.range().end() - 1,
+        mismatch.groups().stream().map(List::<String>copyOf).toList(),
+        mismatch.wrong());
+  }
+}

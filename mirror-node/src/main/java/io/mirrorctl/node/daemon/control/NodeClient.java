@@ -1,0 +1,184 @@
+package io.mirrorctl.node.daemon.control;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.SocketException;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.Channels;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.List;
+import tools.jackson.core.JacksonException;
+import tools.jackson.databind.JavaType;
+import tools.jackson.databind.JsonNode;
+
+/** The end of the control socket that asks. */
+public final class NodeClient {
+  private final Path socket;
+
+  /**
+   * @param socket the node's control socket
+   */
+  public NodeClient(Path socket) {
+    this.socket = socket;
+  }
+
+  /** The node's control socket. */
+  public Path socket() {
+    return socket;
+  }
+
+  /** The node ended, or dropped this client, in the middle of a request. */
+  public static final class NodeEnded extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    NodeEnded(Path socket) {
+      super(
+          "the node at %s ended, or dropped this client, before it answered; see in its log why, and whether it did what it was asked"
+              .formatted(socket));
+    }
+  }
+
+  /** Hears how a request comes along. */
+  @FunctionalInterface
+  public interface Progress<P> {
+    void heard(P progress) throws IOException, InterruptedException;
+  }
+
+  /**
+   * Asks the node for something.
+   *
+   * @throws CommandException if no node answers, or with what the node says
+   * @throws NodeEnded if it does not come to an answer
+   */
+  public <A> A ask(NodeRequest<A> request) throws IOException, InterruptedException {
+    return ask(request, JsonNode.class, _ -> {});
+  }
+
+  /** As {@link #ask(NodeRequest)}; reports progress. */
+  public <P, A> A ask(NodeRequest<A> asked, Class<P> progressType, Progress<P> progress)
+      throws IOException, InterruptedException {
+    checkExists();
+    byte[] request = line(asked); // the node does not wait long for it
+    try (SocketChannel channel = connect()) {
+      send(channel, request);
+      var lines =
+          new BufferedReader(new InputStreamReader(Channels.newInputStream(channel), UTF_8));
+      for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+        if (line.isEmpty()) {
+          continue;
+        }
+        switch (ControlJson.MAPPER.readValue(line, NodeReply.class)) {
+          case NodeReply.Progress p ->
+              progress.heard(ControlJson.MAPPER.treeToValue(p.value(), progressType));
+          case NodeReply.Done done -> {
+            return ControlJson.MAPPER.treeToValue(done.value(), answerTo(asked));
+          }
+          case NodeReply.Failed failed -> throw failed(failed);
+        }
+      }
+    } catch (JacksonException e) {
+      throw new IOException(
+          "the node at %s answers in a way this release does not understand: %s"
+              .formatted(socket, e.getOriginalMessage()),
+          e);
+    } catch (SocketException e) { // something of the request lay unread
+      throw ended(e);
+    }
+    throw new NodeEnded(socket);
+  }
+
+  /** The arrays of the node. */
+  public List<ArraySummary> status() throws IOException, InterruptedException {
+    try {
+      return ask(new NodeRequest.Status(true));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      return ask(new NodeRequest.Status()); // the node is of the first release
+    }
+  }
+
+  private static JavaType answerTo(NodeRequest<?> request) {
+    return ControlJson.MAPPER.constructType(request.getClass())
+        .findTypeParameters(NodeRequest.class)[0];
+  }
+
+  /**
+   * Without a socket there is no need to make a request, which takes a third of a command's time.
+   */
+  private void checkExists() throws CommandException {
+    ControlSocket.checkLength(socket);
+    if (Files.notExists(socket)) {
+      throw noNode(new NoSuchFileException(socket.toString()), "No such file or directory");
+    }
+  }
+
+  private SocketChannel connect() throws IOException {
+    try {
+      return SocketChannel.open(UnixDomainSocketAddress.of(socket));
+    } catch (IOException e) {
+      throw noNode(e, e.getMessage());
+    }
+  }
+
+  private CommandException noNode(IOException cause, String why) {
+    return new CommandException(
+        ExitCode.NO_NODE,
+        "no node answers at %s: %s; start one with systemctl start mirrorctl@NAME or mirrorctl node, or name its socket with --socket"
+            .formatted(socket, why),
+        cause);
+  }
+
+  private static byte[] line(NodeRequest<?> request) throws CommandException {
+    byte[] line = (ControlJson.MAPPER.writeValueAsString(request) + "\n").getBytes(UTF_8);
+    if (line.length > ControlJson.MAX_REQUEST_BYTES) {
+      throw new CommandException(ExitCode.USAGE, "the names of the disks are too long together");
+    }
+    return line;
+  }
+
+  private void send(SocketChannel channel, byte[] line) throws NodeEnded {
+    ByteBuffer bytes = ByteBuffer.wrap(line);
+    try {
+      while (bytes.hasRemaining()) {
+        channel.write(bytes);
+      }
+    } catch (IOException e) {
+      throw ended(e);
+    }
+  }
+
+  private NodeEnded ended(IOException cause) {
+    var ended = new NodeEnded(socket);
+    ended.initCause(cause);
+    return ended;
+  }
+
+  private CommandException failed(NodeReply.Failed failed) {
+    ExitCode code =
+        Arrays.stream(ExitCode.values())
+            .filter(c -> c.code() == failed.exit())
+            .findFirst()
+            .orElse(ExitCode.FAILED);
+    return new CommandException(
+        code,
+        failed.message().startsWith(ControlConnection.UNKNOWN)
+            ? "the node at %s is of an older release, which cannot do this; restart it with this one"
+                .formatted(socket)
+            : failed.message());
+  }
+}

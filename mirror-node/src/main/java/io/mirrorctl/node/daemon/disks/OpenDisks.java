@@ -1,0 +1,112 @@
+package io.mirrorctl.node.daemon.disks;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.io.Closer;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+
+/**
+ * Several disks, open at once: either all or none.
+ *
+ * @param devices in the order of their names
+ */
+public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable {
+
+  /** Opens a disk by its name. */
+  @FunctionalInterface
+  public interface Opener {
+    BlockDevice open(String disk) throws IOException;
+  }
+
+  /**
+   * Opens the disks.
+   *
+   * @param opener opens each
+   * @param disks as {@link Disks#name} returns them
+   */
+  public static OpenDisks open(Disks opener, List<String> disks, DeviceAccess access)
+      throws IOException {
+    return open(disks, disk -> opener.open(disk, access));
+  }
+
+  public static OpenDisks open(List<String> disks, Opener opener) throws IOException {
+    var devices = ImmutableList.<BlockDevice>builder();
+    try {
+      for (String disk : disks) {
+        devices.add(opener.open(disk));
+      }
+      return new OpenDisks(devices.build());
+    } catch (IOException | RuntimeException e) {
+      try (var _ = new OpenDisks(devices.build())) {
+        throw e;
+      }
+    }
+  }
+
+  /**
+   * Opens those disks that can be opened.
+   *
+   * @param failed gets the others, with the reason
+   * @throws IOException that of the first one if none can be opened
+   */
+  public static OpenDisks openThose(
+      List<String> disks, Opener opener, Map<String, IOException> failed) throws IOException {
+    var devices = ImmutableList.<BlockDevice>builder();
+    for (String disk : disks) {
+      try {
+        devices.add(opener.open(disk));
+      } catch (IOException e) {
+        failed.put(disk, e);
+      }
+    }
+    var open = new OpenDisks(devices.build());
+    if (open.devices().isEmpty()) {
+      throw failed.values().iterator().next();
+    }
+    return open;
+  }
+
+  /**
+   * Opens disks that are to be overwritten, for nobody else. One that somebody uses is refused to
+   * protect its data.
+   */
+  public static OpenDisks toOverwrite(Disks opener, List<String> disks) throws IOException {
+    try {
+      return open(opener, disks, new DeviceAccess.Exclusive());
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.BUSY) {
+        throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);
+      }
+      throw e;
+    }
+  }
+
+  /** Closes a disk that cannot be used, and keeps why. */
+  public static void closeAfter(Closeable device, Throwable why) {
+    try {
+      device.close();
+    } catch (IOException also) {
+      why.addSuppressed(also);
+    }
+  }
+
+  /** The disk of that name, which must be one of them. */
+  public BlockDevice named(String disk) {
+    return devices.stream().filter(d -> d.name().equals(disk)).findFirst().orElseThrow();
+  }
+
+  @Override
+  public void close() throws IOException {
+    try (var closer = Closer.create()) {
+      devices.forEach(closer::register);
+    }
+  }
+}

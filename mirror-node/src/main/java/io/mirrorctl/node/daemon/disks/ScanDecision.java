@@ -1,0 +1,205 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/**
+ * What a scan is to do about an array, decided from what was seen. Pure: reads and starts nothing.
+ *
+ * @param name on this node
+ * @param uuid the array, if it was seen or is configured
+ */
+public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
+
+  /** What to do. */
+  public sealed interface Verdict {
+    /** It is to be assembled, which may still be refused. */
+    record Start(NodeRequest.Assemble request) implements Verdict {}
+
+    /** The node has it in use. */
+    record Running() implements Verdict {}
+
+    /** It is wanted and cannot be assembled. */
+    record Missing(String reason) implements Verdict {}
+
+    /** This node may take the array only on request. */
+    record Foreign(String reason) implements Verdict {}
+  }
+
+  /**
+   * The node that looks for arrays.
+   *
+   * @param cluster that the node belongs to
+   * @param host its name, which superblocks of this host's own arrays begin with
+   */
+  public record Looker(Optional<String> cluster, String host) {}
+
+  /** The configured arrays, in their order. */
+  public static List<ScanDecision> configured(
+      Collection<WantedArray> wanted, DiskSearch.Result look, Map<String, UUID> running) {
+    List<ScanDecision> choices = new ArrayList<>();
+    for (WantedArray array : wanted) {
+      boolean runs =
+          running.containsKey(array.name())
+              || array.uuid().filter(running::containsValue).isPresent();
+      Optional<UUID> uuid = array.uuid().or(() -> Optional.ofNullable(running.get(array.name())));
+      choices.add(
+          new ScanDecision(array.name(), uuid, runs ? new Verdict.Running() : start(array, look)));
+    }
+    return choices;
+  }
+
+  private static Verdict start(WantedArray array, DiskSearch.Result look) {
+    if (array.uuid().isEmpty()) {
+      return start(array, array.disks());
+    }
+    List<String> members = new FoundDisks(look.members()).ofArray(array.uuid().get()).names();
+    return members.isEmpty()
+        ? new Verdict.Missing(
+            "%s is a member of %s%s"
+                .formatted(
+                    look.looked() == 0
+                        ? "no block device of this host"
+                        : "none of the %d disks that were looked at, and no block device of this host,"
+                            .formatted(look.looked()),
+                    MdUuid.format(array.uuid().get()),
+                    look.leftOut().isEmpty()
+                        ? ""
+                        : "; left out: " + String.join("; ", look.leftOut())))
+        : start(array, members);
+  }
+
+  private static Verdict start(WantedArray array, List<String> disks) {
+    return new Verdict.Start(
+        new NodeRequest.Assemble(
+            array.name(), disks, array.run(), array.readOnly(), false, array.coherent()));
+  }
+
+  /** All arrays of which a disk was seen, in the order of their disks. */
+  public static List<ScanDecision> found(
+      DiskSearch.Result look, Map<String, UUID> running, Looker looker) {
+    var all = new FoundDisks(look.members());
+    Map<UUID, String> names = new HashMap<>();
+    running.forEach((name, uuid) -> names.put(uuid, name));
+    List<ScanDecision> choices =
+        all.arrays().stream()
+            .map(uuid ->
+                names.containsKey(uuid)
+                    ? new ScanDecision(names.get(uuid), Optional.of(uuid), new Verdict.Running())
+                    : of(all.ofArray(uuid), looker))
+            .toList();
+    return choices.stream().map(choice -> choice.ifOnlyOne(choices, running)).toList();
+  }
+
+  /** What the freshest superblock says counts, whichever disk was seen first. */
+  private static ScanDecision of(FoundDisks members, Looker looker) {
+    DiskSearch.Found freshest =
+        Collections.max(
+            members.list(), Comparator.comparingLong(found -> found.superblock().events()));
+    return new ScanDecision(
+        freshest.arrayName(),
+        Optional.of(freshest.array()),
+        verdict(freshest, members.names(), looker));
+  }
+
+  /** Of several arrays with one name none is taken: their order says nothing. */
+  private ScanDecision ifOnlyOne(List<ScanDecision> all, Map<String, UUID> running) {
+    if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
+      return this;
+    }
+    List<String> others =
+        Stream.concat(
+                Optional.ofNullable(running.get(name)).stream(),
+                all.stream()
+                    .filter(other -> !other.uuid().equals(uuid) && other.name().equals(name))
+                    .filter(other -> other.verdict() instanceof Verdict.Start)
+                    .flatMap(other -> other.uuid().stream()))
+            .map(MdUuid::format)
+            .toList();
+    return others.isEmpty()
+        ? this
+        : new ScanDecision(
+            name,
+            uuid,
+            new Verdict.Missing(
+                "another array has that name, too: %s; say which is meant: %s, or by its uuid in the configuration file"
+                    .formatted(
+                        String.join(", ", others),
+                        command(
+                            running.containsKey(name) ? "OTHER-NAME" : name, request.disks()))));
+  }
+
+  private static String command(String name, List<String> disks) {
+    return "mirrorctl assemble %s %s"
+        .formatted(
+            name,
+            disks.stream().map(DeviceNames.HOST::best).map(ShellWord::of).collect(joining(" ")));
+  }
+
+  private static Verdict verdict(DiskSearch.Found freshest, List<String> disks, Looker looker) {
+    String name = freshest.arrayName();
+    Optional<Verdict> foreign =
+        freshest.kind() == BitmapKind.CLUSTERED
+            ? otherCluster(freshest, looker)
+            : otherHost(freshest, disks, looker);
+    if (foreign.isPresent()) {
+      return foreign.get();
+    }
+    if (!ArrayNames.isOne(name)) {
+      return new Verdict.Missing(
+          "the name in its superblocks cannot be one here; give it one in the configuration file, by its uuid");
+    }
+    return new Verdict.Start(new NodeRequest.Assemble(name, disks, false, false, false, false));
+  }
+
+  private static Optional<Verdict> otherCluster(DiskSearch.Found member, Looker looker) {
+    String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
+    if (looker.cluster().isEmpty()) {
+      return foreign("it is for the nodes of %s, and this node belongs to none".formatted(cluster));
+    }
+    return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
+        ? Optional.empty()
+        : foreign(
+            "it is for the nodes of %s, and this node belongs to cluster %s"
+                .formatted(cluster, looker.cluster().get()));
+  }
+
+  /** Another host that sees the same disks may be using the array; they would not show it. */
+  private static Optional<Verdict> otherHost(
+      DiskSearch.Found member, List<String> disks, Looker looker) {
+    String full = member.superblock().setName();
+    String host = full.substring(0, Math.max(0, full.indexOf(':')));
+    if (HostName.isMeant(host, looker.host())) {
+      return Optional.empty();
+    }
+    String name = member.arrayName();
+    return foreign(
+        "%s, which may have it in use; if it is this node's, start it by %s, or name it in the configuration file, by its uuid"
+            .formatted(
+                host.isEmpty()
+                    ? "its superblocks do not tell on which host it was made"
+                    : "it was made on host " + host,
+                command(ArrayNames.isOne(name) ? name : "NAME", disks)));
+  }
+
+  private static Optional<Verdict> foreign(String reason) {
+    return Optional.of(new Verdict.Foreign(reason));
+  }
+}

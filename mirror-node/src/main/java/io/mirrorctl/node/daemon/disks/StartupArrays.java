@@ -1,0 +1,109 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import java.util.Collection;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * The arrays that the node takes into use when it starts, by its command line and its configuration
+ * file, and what that would miss of the arrays as they are now.
+ */
+public final class StartupArrays {
+  private final ImmutableList<Entry> entries;
+  private final ImmutableList<String> patterns;
+
+  /**
+   * An array.
+   *
+   * @param disks its members by name; or else
+   * @param uuid the array
+   * @param typed by the option --assemble
+   */
+  record Entry(String name, List<String> disks, Optional<UUID> uuid, boolean typed) {}
+
+  public StartupArrays(List<NodeRequest.Assemble> typed, ScanConfig config) {
+    var all = ImmutableList.<Entry>builder();
+    typed.forEach(
+        array -> all.add(new Entry(array.array(), array.disks(), Optional.empty(), true)));
+    config
+        .arrays()
+        .forEach(array -> all.add(new Entry(array.name(), array.disks(), array.uuid(), false)));
+    this.entries = all.build();
+    this.patterns = ImmutableList.copyOf(config.disks());
+  }
+
+  /** All disks that are named. */
+  List<String> disks() {
+    return entries.stream().flatMap(entry -> entry.disks().stream()).distinct().toList();
+  }
+
+  public Optional<Entry> of(String name) {
+    return entries.stream().filter(entry -> entry.name().equals(name)).findFirst();
+  }
+
+  ImmutableList<Entry> all() {
+    return entries;
+  }
+
+  /** What has to be written so that the next start finds these disks of an array, too. */
+  public Optional<String> gap(String name, UUID array, Collection<String> disks) {
+    Optional<Entry> entry = of(name);
+    if (entry.isEmpty()) {
+      return Optional.empty();
+    }
+    List<String> covered =
+        entry.get().uuid().isPresent() ? DiskPatterns.expand(patterns) : entry.get().disks();
+    List<String> missed =
+        disks.stream().filter(disk -> !DiskPatterns.isAmong(disk, covered)).toList();
+    return missed.isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            "the configuration of this node does not cover %s, which the array has now; %s"
+                .formatted(
+                    String.join(" and ", missed), remedy(entry.get(), array, disks, missed)));
+  }
+
+  private static String remedy(
+      Entry entry, UUID array, Collection<String> disks, List<String> missed) {
+    List<String> names = disks.stream().map(DeviceNames.HOST::best).toList();
+    if (entry.typed()) {
+      return "start it with " + option(entry.name(), names);
+    }
+    if (entry.uuid().isPresent()) {
+      return "write below disks: in its configuration file: " + patterns(missed);
+    }
+    return names.stream().noneMatch(DeviceNames.HOST::isKernels)
+        ? "%s needs this line below arrays: in its configuration file: disks: %s"
+            .formatted(entry.name(), yaml(names))
+        : "as these names may change at a boot, %s needs uuid: \"%s\" instead of its disks: in its configuration file, and %s below the file's own disks:"
+            .formatted(entry.name(), MdUuid.format(array), patterns(disks));
+  }
+
+  private static String patterns(Collection<String> disks) {
+    return yaml(disks.stream().map(DeviceNames.HOST::pattern).distinct().toList());
+  }
+
+  static String option(String name, Collection<String> disks) {
+    return "--assemble "
+        + ShellWord.of(
+            name
+                + "="
+                + disks.stream()
+                    .map(disk -> disk.replace("\\", "\\\\").replace(",", "\\,"))
+                    .collect(joining(",")));
+  }
+
+  /** JSON is YAML, too. */
+  private static String yaml(Collection<String> disks) {
+    return ControlJson.MAPPER.writeValueAsString(disks).replace("\",\"", "\", \"");
+  }
+}

@@ -1,0 +1,144 @@
+package io.mirrorctl.node.daemon.events;
+
+import io.mirrorctl.node.daemon.NodeEvent;
+import java.io.Closeable;
+import java.lang.System.Logger.Level;
+import java.time.Instant;
+import java.time.InstantSource;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
+
+/**
+ * Delivers events to all listeners. Publishing never waits: a listener that is too slow loses
+ * events, and is notified of how many.
+ */
+public final class EventFeed implements AutoCloseable {
+  private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
+  private static final int MOST_WAITING = 4096;
+  private static final int LOOK_MILLIS = 500;
+  private static final int MOST_REMEMBERED = 100;
+
+  private final InstantSource clock;
+  private final List<Subscription> subscriptions = new CopyOnWriteArrayList<>();
+
+  /** The newest last; guarded by itself. */
+  private final Deque<NodeEvent> last = new ArrayDeque<>();
+
+  public EventFeed(InstantSource clock) {
+    this.clock = clock;
+  }
+
+  public void tell(NodeEvent event) {
+    synchronized (last) {
+      if (last.size() == MOST_REMEMBERED) {
+        last.removeFirst();
+      }
+      last.addLast(event);
+    }
+    subscriptions.forEach(subscription -> subscription.offer(event));
+  }
+
+  /** The same, and writes it to the log of the part that reports it. */
+  public void tell(NodeEvent event, System.Logger log, Level level) {
+    log.log(level, "{0}: {1}", event.event(), event.sentence());
+    tell(event);
+  }
+
+  /** What happened last, the newest first. */
+  public List<NodeEvent> last() {
+    synchronized (last) {
+      return List.copyOf(last.reversed());
+    }
+  }
+
+  /** The time for an event. */
+  public Instant now() {
+    return clock.instant();
+  }
+
+  public Subscription subscribe() {
+    Subscription subscription = new Subscription();
+    subscriptions.add(subscription);
+    return subscription;
+  }
+
+  /**
+   * Calls a listener for each event from now on, in order, until the returned subscription or the
+   * feed is closed.
+   *
+   * @param io has a thread for it as long as that lasts
+   */
+  public Subscription tellAll(Consumer<NodeEvent> listener, Executor io) {
+    Subscription subscription = subscribe();
+    io.execute(() -> subscription.pass(listener));
+    return subscription;
+  }
+
+  /** Subscriptions end when they have delivered their queued events. */
+  @Override
+  public void close() {
+    subscriptions.forEach(Subscription::close);
+  }
+
+  /** Events from the moment it was made to the moment it is closed. */
+  public final class Subscription implements Closeable {
+    private final BlockingQueue<NodeEvent> waiting = new ArrayBlockingQueue<>(MOST_WAITING);
+    private final AtomicLong lost = new AtomicLong();
+    private volatile boolean closed;
+
+    private void offer(NodeEvent event) {
+      if (!waiting.offer(event)) {
+        lost.incrementAndGet();
+      }
+    }
+
+    /** The next event, waited for at most so long. */
+    public Optional<NodeEvent> next(long millis) throws InterruptedException {
+      NodeEvent event = waiting.poll();
+      if (event == null && lost.get() > 0) {
+        return Optional.of(NodeEvent.lost(clock.instant(), lost.getAndSet(0)));
+      }
+      return Optional.ofNullable(
+          event != null ? event : waiting.poll(millis, TimeUnit.MILLISECONDS));
+    }
+
+    private void pass(Consumer<NodeEvent> listener) {
+      try {
+        while (true) {
+          boolean ends = closed;
+          Optional<NodeEvent> event = next(ends ? 0 : LOOK_MILLIS);
+          if (event.isPresent()) {
+            pass(event.get(), listener);
+          } else if (ends) {
+            return;
+          }
+        }
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      }
+    }
+
+    private static void pass(NodeEvent event, Consumer<NodeEvent> listener) {
+      try {
+        listener.accept(event);
+      } catch (RuntimeException | Error e) {
+        LOG.log(Level.ERROR, "a listener failed at " + event.event(), e);
+      }
+    }
+
+    @Override
+    public void close() {
+      subscriptions.remove(this);
+      closed = true;
+    }
+  }
+}

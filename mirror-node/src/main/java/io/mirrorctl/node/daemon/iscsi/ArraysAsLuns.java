@@ -1,0 +1,184 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayRedo;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.targets.LunArrays;
+import io.mirrorctl.node.targets.LunCards;
+import io.mirrorctl.node.targets.TargetRecord;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import org.jspecify.annotations.Nullable;
+
+/** The arrays of this node, for its targets. */
+final class ArraysAsLuns implements LunArrays {
+  private static final System.Logger LOG = System.getLogger(ArraysAsLuns.class.getName());
+
+  private final NodeArrays arrays;
+  private final LunCards cards;
+  private final Optional<ClusterSeat> seat;
+  private final Env env;
+
+  /** Of all LUNs of this node. */
+  private final Set<Admitted> luns = ConcurrentHashMap.newKeySet();
+
+  ArraysAsLuns(NodeArrays arrays, LunCards cards, Optional<ClusterSeat> seat, Env env) {
+    this.arrays = arrays;
+    this.cards = cards;
+    this.seat = seat;
+    this.env = env;
+    arrays.beforeUse(array -> luns.forEach(lun -> lun.ask(array)));
+  }
+
+  @Override
+  public LunCards cards() {
+    return cards;
+  }
+
+  @Override
+  public Found find(String name) throws IOException {
+    NodeArray array = arrays.find(name);
+    if (seat.isPresent() && array.shared().isEmpty()) {
+      throw ArrayException.failed(
+          "%s is an array of this node alone, and a LUN of a cluster is for all its nodes; make one with mirrorctl create NAME DISK DISK --cluster %s"
+              .formatted(name, seat.get().cluster()));
+    }
+    BlockDevice device = array.clients();
+    Set<DeviceFeature> features = device.features();
+    return new Found(
+        array.uuid(),
+        device.blockSizes().minimum(),
+        device.blockSizes().preferred(),
+        features.contains(DeviceFeature.DISCARD) && features.contains(DeviceFeature.DISCARD_ZEROES),
+        features.contains(DeviceFeature.READ_ONLY),
+        array.request().coherent());
+  }
+
+  /** Whether nothing that a dead node began can reach the array any more. */
+  private boolean isWhole(NodeArray array) {
+    if (seat.isEmpty() || array.shared().isEmpty()) {
+      return true;
+    }
+    try {
+      return seat.get().node().hasTakenOver(array.shared().get());
+    } catch (CommandException e) {
+      return false;
+    }
+  }
+
+  @Override
+  public BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission) {
+    UUID array = MdUuid.parse(lun.uuid());
+    Optional<Admitted> admitted = admission.map(one -> new Admitted(array, one));
+    admitted.ifPresent(one -> {
+      luns.add(one);
+      arrays.find(array).findFirst().ifPresent(one::ask);
+    });
+    return new LunMedium(
+        new LunDevice(
+            arrays,
+            found ->
+                lun.takes(found.name(), found.request().readOnly())
+                    && (!ordered || found.request().coherent())
+                    && (lun.sharedWithNbd() || arrays.claims().isKept(array))
+                    && admitted.stream().allMatch(one -> one.is(found)),
+            this::isWhole,
+            () -> admitted.ifPresent(luns::remove),
+            array,
+            lun.array(),
+            env),
+        env);
+  }
+
+  /** What a LUN may use: asked before an array comes into use, as disks may let it wait. */
+  private static final class Admitted {
+    private final UUID uuid;
+    private final Admission admission;
+    private volatile @Nullable NodeArray last;
+
+    Admitted(UUID uuid, Admission admission) {
+      this.uuid = uuid;
+      this.admission = admission;
+    }
+
+    synchronized void ask(NodeArray array) {
+      if (!array.uuid().equals(uuid) || is(array)) {
+        return;
+      }
+      try {
+        if (admission.admits(new DiskCards.Disks(array))) {
+          last = array;
+        }
+      } catch (IOException e) {
+        LOG.log(Level.ERROR, "{0} is not served as a LUN: {1}", array.name(), e.getMessage());
+      }
+    }
+
+    boolean is(NodeArray array) {
+      return Objects.equals(last, array);
+    }
+  }
+
+  @Override
+  public void claim(UUID array) throws IOException {
+    arrays.claims().claim(array);
+  }
+
+  @Override
+  public void claimEverywhere(UUID array) throws IOException {
+    arrays.claims().claimEverywhere(array);
+  }
+
+  @Override
+  public List<String> claimElsewhere(UUID array) {
+    return arrays.claims().claimElsewhere(array);
+  }
+
+  @Override
+  public void keepAtomicWrites(UUID uuid, boolean keeps, boolean force) throws IOException {
+    Optional<NodeArray> array = arrays.find(uuid).findFirst();
+    if (array.isPresent()) {
+      ArrayRedo redo = array.get().mirror().redo();
+      if (keeps) {
+        redo.create(force);
+      } else {
+        giveBack(redo, array.get());
+      }
+    } else if (keeps) {
+      throw new IOException("the array is not in use here any more");
+    }
+  }
+
+  private static void giveBack(ArrayRedo redo, NodeArray array) throws IOException {
+    try {
+      redo.erase();
+    } catch (ArrayException e) {
+      if (array.shared().isEmpty()) {
+        throw e;
+      }
+      LOG.log(
+          Level.WARNING,
+          "{0}: the end of the array stays taken for atomic writes: {1}",
+          array.name(),
+          e.getMessage());
+    }
+  }
+
+  @Override
+  public void release(UUID array) {
+    arrays.claims().release(array);
+  }
+}

@@ -1,0 +1,123 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.arrays.LastingDevice;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/** An array of this node as a LUN's medium: see {@link io.mirrorctl.node.targets.LunArrays}. */
+final class LunDevice extends LastingDevice {
+  /** Before the array was seen. */
+  private static final BlockSizes ANY = new BlockSizes(512, 4096, 32 << 20);
+
+  /** So long an array that was not seen yet is expected, as disks can come up after their node. */
+  private static final long FOR_DISKS_MILLIS = 30_000;
+
+  private final NodeArrays arrays;
+  private final Predicate<NodeArray> isFit;
+  private final Predicate<NodeArray> isWhole;
+  private final Runnable end;
+  private final UUID uuid;
+  private final String name;
+  private final Env env;
+  private final long sinceMillis;
+
+  /** In use now, or the last time. */
+  private volatile @Nullable NodeArray last;
+
+  private volatile boolean closed;
+
+  /**
+   * Both are asked before an array is used, and not again as long as it is.
+   *
+   * @param isFit whether the LUN may use an array
+   * @param isWhole whether nothing that a dead node began can reach it any more; if not, it soon is
+   * @param end called when this is closed
+   */
+  LunDevice(
+      NodeArrays arrays,
+      Predicate<NodeArray> isFit,
+      Predicate<NodeArray> isWhole,
+      Runnable end,
+      UUID uuid,
+      String name,
+      Env env) {
+    this.arrays = arrays;
+    this.isFit = isFit;
+    this.isWhole = isWhole;
+    this.end = end;
+    this.uuid = uuid;
+    this.name = name;
+    this.env = env;
+    this.sinceMillis = env.millis();
+  }
+
+  private Optional<NodeArray> now() {
+    if (closed) {
+      return Optional.empty();
+    }
+    NodeArray known = last;
+    if (known != null && !known.isOver()) {
+      return Optional.of(known);
+    }
+    Optional<NodeArray> found = found().filter(isWhole);
+    found.ifPresent(array -> last = array);
+    return found;
+  }
+
+  private Optional<NodeArray> found() {
+    return closed ? Optional.empty() : arrays.find(uuid).filter(isFit).findFirst();
+  }
+
+  @Override
+  protected NodeArray array() throws DeviceException {
+    Optional<NodeArray> now = now();
+    if (now.isPresent()) {
+      return now.get();
+    }
+    if (found().isPresent()) {
+      throw new DeviceException(IoFailure.BUSY, name() + " is being taken over from a dead node");
+    }
+    boolean isExpected = last == null && !closed && env.millis() - sinceMillis < FOR_DISKS_MILLIS;
+    throw new DeviceException(
+        isExpected ? IoFailure.BUSY : IoFailure.GONE, name() + " is not in use");
+  }
+
+  @Override
+  public String name() {
+    NodeArray known = last;
+    return known == null ? name : known.name();
+  }
+
+  @Override
+  public long sizeBytes() {
+    return now().map(array -> array.clients().sizeBytes()).orElse(0L);
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    NodeArray known = last;
+    return known == null ? ANY : known.clients().blockSizes();
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    return now().map(array -> array.clients().features()).orElse(Set.of());
+  }
+
+  /** For the LUN the array is away from now on, for good. */
+  @Override
+  public void close() {
+    closed = true;
+    end.run();
+  }
+}

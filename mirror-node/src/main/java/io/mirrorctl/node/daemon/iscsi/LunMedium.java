@@ -1,0 +1,46 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.meter.MeteredDevice;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.time.Duration;
+
+/** What a LUN uses of its array, until that is taken away from it. */
+final class LunMedium extends MeteredDevice {
+  private static final Duration PATIENCE = Duration.ofSeconds(30);
+  private static final Duration LOOK = Duration.ofMillis(5);
+
+  private final BlockDevice array;
+  private final Env env;
+
+  /**
+   * @param array fails all requests that come to it once it is closed
+   */
+  LunMedium(BlockDevice array, Env env) {
+    super(array, env.ticker());
+    this.array = array;
+    this.env = env;
+  }
+
+  @Override
+  public void close() throws IOException {
+    array.close();
+    long until = env.ticker().read() + PATIENCE.toNanos();
+    while (underWay().oldest().isPresent()) { // each was counted before it looked at the array
+      if (env.ticker().read() - until >= 0) {
+        throw ArrayException.failed(
+            "a disk of %s still has a request of an initiator, which may take effect; see mirrorctl why %s"
+                .formatted(name(), name()));
+      }
+      try {
+        env.sleep(LOOK);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+      }
+    }
+  }
+}

@@ -1,0 +1,272 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import com.google.common.base.Joiner;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.targets.KnownTargets;
+import io.mirrorctl.node.targets.NodeTargets;
+import io.mirrorctl.node.targets.NodeTargets.LoginReport;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetStatus;
+import io.mirrorctl.node.targets.WantedTarget;
+import io.mirrorctl.node.targets.WantedTargets;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.BooleanSupplier;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The iSCSI side of a node: its targets, their portals, and in a cluster its part as a head. The
+ * node calls {@link #load}, {@link #makeTargets} and {@link #serve} in this order.
+ *
+ * <p>Threading: any thread, once it serves.
+ */
+public final class NodeIscsi implements Closeable {
+  private static final System.Logger LOG = System.getLogger(NodeIscsi.class.getName());
+
+  private final String name;
+  private final TargetConfig config;
+  private final Optional<ClusterSeat> seat;
+  private final EventFeed events;
+  private final Env env;
+
+  /** Empty if the node has no place to keep targets in. */
+  private final Optional<NodeTargets> targets;
+
+  private final Optional<TargetNews> news;
+  private final Optional<Portals> portals;
+  private final Optional<WantedTargets> wanted;
+  private volatile @Nullable Head head;
+
+  public NodeIscsi(
+      NodeConfig node, NodeArrays arrays, Optional<ClusterSeat> seat, EventFeed events, Env env) {
+    this.name = node.name();
+    this.config = node.targets();
+    this.seat = seat;
+    this.events = events;
+    this.env = env;
+    var luns = new ArraysAsLuns(arrays, new DiskCards(name, arrays, seat), seat, env);
+    var logins = new Logins(events);
+    this.targets =
+        seat.isPresent()
+            ? Optional.of(new NodeTargets(name, luns, logins, env))
+            : config
+                .directory()
+                .map(directory -> new NodeTargets(name, directory, luns, logins, env));
+    this.news = targets.filter(_ -> seat.isPresent()).map(all -> new TargetNews(all, env));
+    this.portals =
+        targets
+            .filter(_ -> !config.portals().isEmpty())
+            .map(all -> new Portals(config, node.allowed(), all, env));
+    this.wanted =
+        targets
+            .filter(_ -> !config.wanted().isEmpty())
+            .map(all -> new WantedTargets(config.wanted(), all));
+  }
+
+  /** Reports refused logins and lost sessions as events. */
+  private record Logins(EventFeed events) implements LoginReport {
+    @Override
+    public void refused(String initiator, String message) {
+      warn(Events.loginRefused(events.now(), PlainText.of(initiator), PlainText.of(message)));
+    }
+
+    @Override
+    public void lost(String initiator, String message) {
+      warn(Events.sessionLost(events.now(), PlainText.of(initiator), PlainText.of(message)));
+    }
+
+    private void warn(NodeEvent event) {
+      events.tell(event, LOG, Level.WARNING);
+    }
+  }
+
+  /**
+   * Looks at what a configuration says about iSCSI, as a start does.
+   *
+   * @throws IOException if no node can start with it, saying why
+   */
+  public static void check(NodeConfig config) throws IOException {
+    TargetConfig targets = config.targets();
+    boolean isWanted = !targets.portals().isEmpty() || !targets.wanted().isEmpty();
+    if (targets.interlink().isPresent()
+        && (config.cluster().isEmpty() || targets.portals().isEmpty())) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "node %s has no use for --interlink: only nodes of a cluster that serve iSCSI do; add --cluster and --iscsi, or leave it out"
+              .formatted(config.name()));
+    }
+    if (targets.interlink().isPresent()) {
+      targets.interlink().get().check(config.name());
+    }
+    if (config.cluster().isPresent()) {
+      if (isWanted && targets.portals().isEmpty()) {
+        throw new CommandException(
+            ExitCode.USAGE,
+            "node %s cannot make the targets of its configuration: in a cluster a node that serves iSCSI does that; add --iscsi, or leave targets out"
+                .formatted(config.name()));
+      }
+    } else if (isWanted && targets.directory().isEmpty()) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "node %s cannot serve iSCSI: it has no directory for its targets"
+              .formatted(config.name()));
+    }
+  }
+
+  /** Learns which arrays are LUNs, before NBD clients can write to any. */
+  public void load() throws IOException {
+    if (seat.isPresent()) {
+      news.orElseThrow().begin(seat.get().node());
+    } else if (targets.isPresent()) {
+      try {
+        targets.get().load();
+      } catch (IOException e) {
+        if (portals.isPresent()) {
+          throw e;
+        }
+        LOG.log(Level.WARNING, "no iSCSI targets: {0}", e.getMessage());
+      }
+    }
+  }
+
+  /** Makes the targets of the configuration; in a cluster the head does that. */
+  public void makeTargets() throws IOException {
+    if (wanted.isPresent() && seat.isEmpty()) {
+      var _ = WantedLuns.make(wanted.get(), events, env);
+    }
+  }
+
+  /**
+   * Lets initiators in, or stands by for another node that does.
+   *
+   * @param unwanted as for {@link Head#begin}
+   */
+  public void serve(BooleanSupplier unwanted) throws IOException {
+    if (portals.isPresent() && seat.isPresent()) {
+      var next =
+          new Head(
+              name, targets.orElseThrow(), portals.get(), wanted, config.interlink(), events, env);
+      head = next;
+      next.begin(seat.get().node(), unwanted);
+    } else if (portals.isPresent()) {
+      portals.get().open(Portals.Side.SINGLE, targets.orElseThrow()::servedAt);
+    }
+  }
+
+  /**
+   * What uses the cluster, each after what it needs. The news come before the arrays: NBD clients
+   * must not write to an array that became a LUN meanwhile.
+   */
+  public List<ClusterSeat.Tenant> tenantsAround(ClusterSeat.Tenant arrays) {
+    Head last = head;
+    return last == null
+        ? List.of(news.orElseThrow(), arrays)
+        : List.of(news.orElseThrow(), arrays, last);
+  }
+
+  /** The targets, for commands that need them. */
+  public NodeTargets targets() throws ArrayException {
+    return targets.orElseThrow(() ->
+        ArrayException.failed(
+            "node %s has no place to keep iSCSI targets in; start it with mirrorctl node"
+                .formatted(name)));
+  }
+
+  /** Changes a target; says what was done, and whether the next start undoes it. */
+  public String change(TargetChange change) throws IOException, InterruptedException {
+    String done = targets().operations().change(change);
+    return config.wanted().stream().map(WantedTarget::name).anyMatch(change.target()::equals)
+        ? done
+            + "; the configuration file names this target, and undoes that at the node's next start: write it there, too"
+        : done;
+  }
+
+  public List<TargetStatus> list() {
+    return known().map(KnownTargets::list).orElse(List.of());
+  }
+
+  private Optional<KnownTargets> known() {
+    return targets.map(NodeTargets::known);
+  }
+
+  /** How initiators use an array; empty if it is no LUN. */
+  public Optional<KnownTargets.Use> use(UUID array) throws IOException {
+    return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
+  }
+
+  /** An array has come or gone. */
+  public void arraysChanged() {
+    targets.ifPresent(NodeTargets::arraysChanged);
+  }
+
+  public List<String> headsWithoutAddress() {
+    return known().map(KnownTargets::headsWithoutAddress).orElse(List.of());
+  }
+
+  /** See {@link Portals#addresses}. */
+  public List<Endpoint> addresses() {
+    return portals.map(Portals::addresses).orElse(List.of());
+  }
+
+  /** See {@link Portals#traffic}. */
+  public Map<String, TargetTraffic> traffic() {
+    return portals.map(Portals::traffic).orElse(Map.of());
+  }
+
+  /** Its part of the line that a node prints when it serves. */
+  public String readyWords() {
+    if (portals.isEmpty()) {
+      return "";
+    }
+    String words = " iscsi=" + Joiner.on(',').join(addresses());
+    if (seat.isEmpty()) {
+      return words;
+    }
+    List<String> all = known().orElseThrow().portals();
+    return words
+        + " iscsi-head="
+        + known().orElseThrow().head().orElse("")
+        + (all.isEmpty() ? "" : " iscsi-portals=" + String.join(",", all));
+  }
+
+  /** Lets another node of the cluster serve the targets; this one does not any more. */
+  public void endHead() {
+    Head last = head;
+    if (last != null) {
+      last.close();
+    }
+  }
+
+  /** Finishes the commands of initiators, and disconnects them. */
+  public void endSessions() throws IOException {
+    try (var _ = portals.orElse(null)) {
+      endHead();
+    }
+  }
+
+  /** Gives up the targets, after the arrays have stopped. */
+  @Override
+  public void close() throws IOException {
+    if (targets.isPresent()) {
+      targets.get().close();
+    }
+  }
+}

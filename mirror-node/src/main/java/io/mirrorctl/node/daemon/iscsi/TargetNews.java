@@ -1,0 +1,73 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.targets.NodeTargets;
+import io.mirrorctl.node.targets.SharedTargets;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Notifies a node of its cluster's iSCSI targets, and of which nodes serve them. */
+final class TargetNews implements ClusterSeat.Tenant {
+  private static final System.Logger LOG = System.getLogger(TargetNews.class.getName());
+
+  private final NodeTargets targets;
+  private final Executor sequence;
+
+  TargetNews(NodeTargets targets, Env env) {
+    this.targets = targets;
+    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+  }
+
+  /** Returns when the node knows them; it hears of changes from then on. */
+  void begin(ClusterNode node) throws IOException {
+    var shared = new SharedTargets(node.lockspaces());
+    var due = new AtomicBoolean();
+    shared.watch(() -> {
+      if (due.compareAndSet(false, true)) {
+        sequence.execute(() -> {
+          due.set(false);
+          follow(node, shared);
+        });
+      }
+    });
+    targets.follow(shared);
+  }
+
+  private void follow(ClusterNode node, SharedTargets shared) {
+    try {
+      if (node.ended().isEmpty()) {
+        targets.follow(shared);
+      }
+    } catch (IOException e) {
+      if (node.ended().isEmpty()) {
+        tellUnknown(e);
+      }
+    }
+  }
+
+  private static void tellUnknown(IOException why) {
+    LOG.log(
+        Level.WARNING,
+        "what the cluster serves over iSCSI is not known here: {0}",
+        why.getMessage());
+  }
+
+  @Override
+  public void halted(String reason) {
+    // what is known stays so
+  }
+
+  @Override
+  public void rejoined(ClusterNode node) {
+    try {
+      begin(node);
+    } catch (IOException e) {
+      tellUnknown(e);
+    }
+  }
+}

@@ -1,0 +1,252 @@
+package io.mirrorctl.node.daemon.meter;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.atomic.LongAdder;
+
+/** A device whose requests are counted. They go on as they came, without a lock. */
+public class MeteredDevice implements BlockDevice {
+  private final BlockDevice device;
+  private final Ticker ticker;
+  private final UnderWay underWay;
+  private final Latencies reads = new Latencies();
+  private final LongAdder readBytes = new LongAdder();
+  private final Latencies writes = new Latencies();
+  private final LongAdder writtenBytes = new LongAdder();
+  private final Latencies flushes = new Latencies();
+  private final LongAdder failures = new LongAdder();
+
+  public MeteredDevice(BlockDevice device, Ticker ticker) {
+    this.device = device;
+    this.ticker = ticker;
+    this.underWay = new UnderWay(ticker);
+  }
+
+  /**
+   * Requests that have ended.
+   *
+   * @param reads well
+   * @param writes well, of zeroes and discards too
+   * @param failures those of any kind that did not end well
+   */
+  public record Counts(
+      long reads, long readBytes, long writes, long writtenBytes, long flushes, long failures) {}
+
+  public final Counts counts() {
+    return new Counts(
+        reads.counts().requests(),
+        readBytes.sum(),
+        writes.counts().requests(),
+        writtenBytes.sum(),
+        flushes.counts().requests(),
+        failures.sum());
+  }
+
+  /** How long the requests took that ended well: those of each kind. */
+  public final ImmutableMap<String, Latencies.Counts> latencies() {
+    return ImmutableMap.of(
+        "read", reads.counts(), "write", writes.counts(), "flush", flushes.counts());
+  }
+
+  public final UnderWay underWay() {
+    return underWay;
+  }
+
+  /** What lies below. */
+  public final BlockDevice device() {
+    return device;
+  }
+
+  @Override
+  public final String name() {
+    return device.name();
+  }
+
+  @Override
+  public final long sizeBytes() {
+    return device.sizeBytes();
+  }
+
+  @Override
+  public final long remeasure() throws IOException {
+    return device.remeasure();
+  }
+
+  @Override
+  public final BlockSizes blockSizes() {
+    return device.blockSizes();
+  }
+
+  @Override
+  public final Set<DeviceFeature> features() {
+    return device.features();
+  }
+
+  @Override
+  public final void read(long offset, ByteBuffer into) throws IOException {
+    count(reads, readBytes, into.remaining(), () -> device.read(offset, into));
+  }
+
+  @Override
+  public final void write(long offset, ByteBuffer from, Set<WriteOption> options)
+      throws IOException {
+    count(writes, writtenBytes, from.remaining(), () -> device.write(offset, from, options));
+  }
+
+  @Override
+  public final boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    int bytes = buffer.remaining();
+    boolean write = transfer.isWrite();
+    var counted =
+        new Counted(transfer, write ? writes : reads, write ? writtenBytes : readBytes, bytes);
+    return counted.isStarted(device.start(batch, offset, buffer, counted));
+  }
+
+  @Override
+  public final boolean startFlush(Batch batch, Transfer flush) {
+    var counted = new Counted(flush, flushes, writtenBytes, 0);
+    return counted.isStarted(device.startFlush(batch, counted));
+  }
+
+  /** A transfer under way. */
+  private final class Counted extends Transfer.Passed {
+    private final Latencies times;
+    private final LongAdder sum;
+    private final int bytes;
+    private final int generation = underWay.begin();
+    private final long began = ticker.read();
+
+    Counted(Transfer passed, Latencies times, LongAdder sum, int bytes) {
+      super(passed);
+      this.times = times;
+      this.sum = sum;
+      this.bytes = bytes;
+    }
+
+    boolean isStarted(boolean started) {
+      if (!started) {
+        underWay.end(generation);
+      }
+      return started;
+    }
+
+    @Override
+    public void ended(Outcome outcome) {
+      if (outcome.equals(Outcome.UNFINISHED)) {
+        underWay.end(generation); // and is counted when it is done the ordinary way
+      } else {
+        MeteredDevice.this.ended(
+            generation, began, outcome.equals(Outcome.DONE), times, sum, bytes);
+      }
+      passed.ended(outcome);
+    }
+  }
+
+  @Override
+  public final void writeAtomically(long offset, ByteBuffer from) throws IOException {
+    count(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
+  }
+
+  /** Counted as a write if it was one, else as a read. */
+  @Override
+  public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
+      throws IOException {
+    int generation = underWay.begin();
+    long began = ticker.read();
+    boolean done = false;
+    boolean written = false;
+    try {
+      written = device.update(offset, length, update, options);
+      done = true;
+    } finally {
+      ended(
+          generation,
+          began,
+          done,
+          written ? writes : reads,
+          written ? writtenBytes : readBytes,
+          length);
+    }
+    return written;
+  }
+
+  @Override
+  public final void flush() throws IOException {
+    count(flushes, writtenBytes, 0, device::flush);
+  }
+
+  @Override
+  public final long losses() {
+    return device.losses();
+  }
+
+  @Override
+  public final SharedRanges ranges() {
+    return device.ranges();
+  }
+
+  @Override
+  public final void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    count(writes, writtenBytes, length, () -> device.discard(offset, length, options));
+  }
+
+  @Override
+  public final void writeZeroes(long offset, long length, Set<WriteOption> options)
+      throws IOException {
+    count(writes, writtenBytes, length, () -> device.writeZeroes(offset, length, options));
+  }
+
+  private interface Request {
+    void run() throws IOException;
+  }
+
+  private void count(Latencies times, LongAdder sum, long bytes, Request request)
+      throws IOException {
+    int generation = underWay.begin();
+    long began = ticker.read();
+    boolean done = false;
+    try {
+      request.run();
+      done = true;
+    } finally {
+      ended(generation, began, done, times, sum, bytes);
+    }
+  }
+
+  private void ended(
+      int generation, long began, boolean done, Latencies times, LongAdder sum, long bytes) {
+    underWay.end(generation);
+    if (done) {
+      times.add(ticker.read() - began);
+      sum.add(bytes);
+    } else {
+      failures.increment();
+    }
+  }
+
+  @Override
+  public final List<Extent> extents(long offset, long length) throws IOException {
+    int generation = underWay.begin();
+    try {
+      return device.extents(offset, length);
+    } finally {
+      underWay.end(generation);
+    }
+  }
+
+  @Override
+  public void close() throws IOException {
+    device.close();
+  }
+}

@@ -1,0 +1,6 @@
+/**
+ * Counts and times the requests of arrays and disks, without a lock: {@link MeteredDevice}.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.node.daemon.meter;

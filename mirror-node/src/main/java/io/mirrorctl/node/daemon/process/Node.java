@@ -1,0 +1,374 @@
+package io.mirrorctl.node.daemon.process;
+
+import com.google.common.base.Joiner;
+import com.google.common.io.Closer;
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.NewArray;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.TlsKeys;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.ArrayStarter;
+import io.mirrorctl.node.daemon.arrays.NextStart;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.ProgramDevice;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.commands.NodeService;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.OpenDisks;
+import io.mirrorctl.node.daemon.disks.ScanDecision;
+import io.mirrorctl.node.daemon.disks.SharedView;
+import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.status.HttpEndpoint;
+import io.mirrorctl.node.daemon.status.NodeStatus;
+import io.mirrorctl.node.daemon.why.Insight;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+
+/**
+ * A node: runs arrays, for itself or together with the other nodes of its cluster, offers them over
+ * NBD, and does what commands ask over the control socket.
+ *
+ * <p>Threading: any thread. Failure: {@link #start} cleans up after itself when it fails.
+ */
+public final class Node implements Closeable {
+  private static final System.Logger LOG = System.getLogger(Node.class.getName());
+
+  private final NodeConfig config;
+  private final Optional<ControlSocket> socket;
+  private final Optional<HttpEndpoint> http;
+  private final Optional<ClusterSeat> seat;
+  private final EventFeed events;
+  private final Env env;
+  private final Disks disks;
+  private final NbdExports exports = new NbdExports();
+  private final List<NbdServer> nbd = new CopyOnWriteArrayList<>();
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final NodeIscsi iscsi;
+  private final Insight insight;
+  private final NodeStatus status;
+  private final NodeService service;
+  private final Optional<ControlServer> control;
+  private boolean closed;
+
+  /** Puts the parts together, each after those that it uses. */
+  Node(
+      NodeConfig config,
+      Optional<ControlSocket> socket,
+      Optional<HttpEndpoint> http,
+      Optional<ClusterSeat> seat,
+      EventFeed events,
+      Env env) {
+    this.config = config;
+    this.socket = socket;
+    this.http = http;
+    this.seat = seat;
+    this.events = events;
+    this.env = env;
+    this.disks = new Disks(config.diskTls(), "node " + config.name());
+    var search = new DiskSearch(config.scan().disks(), disks, env);
+    var startup = new StartupArrays(config.arrays(), config.scan());
+    var last = new LastDisks(config.scan().last());
+    var catalog = new DiskCatalog(search, startup, last, DeviceNames.HOST::all);
+    var announcements = new AnnouncedDisks(disks, search, events, env);
+    var starter =
+        new ArrayStarter(config.name(), config.diskTimeout(), disks, seat, announcements, env);
+    var next = new NextStart(startup, last, events, env);
+    this.arrays = new NodeArrays(exports, starter, catalog, next, events, env);
+    var looker = new ScanDecision.Looker(seat.map(ClusterSeat::cluster), HostName.ours());
+    this.scans = new Scans(config.name(), config.scan(), catalog, looker, arrays, env);
+    this.iscsi = new NodeIscsi(config, arrays, seat, events, env);
+    var slots = new SlotNames(config.name(), seat);
+    this.insight = new Insight(slots, arrays, scans, announcements, env);
+    this.status = new NodeStatus(config, slots, arrays, scans, iscsi, insight, events, env);
+    this.service =
+        new NodeService(
+            config,
+            slots,
+            arrays,
+            scans,
+            iscsi,
+            insight,
+            announcements,
+            addressesOf(nbd),
+            events,
+            env);
+    this.control = socket.map(open -> new ControlServer(open, service::serve, env));
+  }
+
+  private static Supplier<List<Endpoint>> addressesOf(List<NbdServer> servers) {
+    return () -> servers.stream().flatMap(server -> server.addresses().stream()).toList();
+  }
+
+  /** Starts a node; it serves when this returns. */
+  public static Node start(NodeConfig config, Env env) throws IOException, InterruptedException {
+    return start(config, env, () -> false);
+  }
+
+  /**
+   * As {@link #start(NodeConfig, Env)}; assembles no more arrays once it is not wanted any longer,
+   * and fails then. A node that loses its session or is ejected meanwhile starts again, unless
+   * something of it is left; it gives up when it is not in its cluster after two minutes.
+   *
+   * @param unwanted asked before each array, and while the node waits to get into its cluster
+   */
+  public static Node start(NodeConfig config, Env env, BooleanSupplier unwanted)
+      throws IOException, InterruptedException {
+    NodeIscsi.check(config);
+    TlsKeys.keep(); // ZooKeeper's client may be the first to use TLS
+    return new NodeStart(config, env, unwanted).run();
+  }
+
+  void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
+    http.ifPresent(endpoint -> endpoint.tell(status));
+    iscsi.load();
+    for (NodeRequest.Assemble array : config.arrays()) {
+      checkWanted(unwanted);
+      arrays.assemble(array, Optional.empty());
+    }
+    scans.begin(unwanted);
+    iscsi.makeTargets();
+    checkWanted(unwanted);
+    if (!config.nbd().isEmpty()) {
+      var _ = export(config.nbd().toArray(Endpoint[]::new));
+    }
+    iscsi.serve(unwanted);
+    seat.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
+    insight.start();
+    control.ifPresent(ControlServer::start);
+    status.start();
+  }
+
+  private void checkWanted(BooleanSupplier unwanted) throws InterruptedIOException {
+    if (unwanted.getAsBoolean()) {
+      throw new InterruptedIOException("node %s was told to stop".formatted(name()));
+    }
+  }
+
+  Optional<ClusterSeat> seat() {
+    return seat;
+  }
+
+  /** The node was put out while it started: returns when no I/O of its shared arrays is left. */
+  void awaitHalted(String reason) throws IOException {
+    arrays.halted(reason);
+    seat.orElseThrow().awaitSilence();
+  }
+
+  public String name() {
+    return config.name();
+  }
+
+  /** The control socket, if it has one. */
+  public Optional<Path> socket() {
+    return socket.map(ControlSocket::path);
+  }
+
+  /** Does what a command would ask for over the control socket. */
+  public <A> A ask(NodeRequest<A> request) throws IOException {
+    try {
+      return service.serve(request, ControlServer.Listener.NOBODY);
+    } catch (DeviceException e) {
+      throw advised(e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  /**
+   * Makes an array and takes it into use.
+   *
+   * @throws IOException if it was not made, or, as the message says, made and not taken into use
+   */
+  public void create(NewArray wanted) throws IOException {
+    NewArray named = wanted.withNames(Disks::name);
+    arrays.checkFree(named.name());
+    try {
+      make(named);
+    } catch (DeviceException e) {
+      throw advised(e);
+    }
+    try {
+      var _ =
+          ask(new NodeRequest.Assemble(named.name(), named.allDisks(), false, false, false, false));
+    } catch (IOException e) {
+      throw new IOException(
+          "%s is made, and not in use yet: %s".formatted(named.name(), e.getMessage()), e);
+    }
+  }
+
+  /**
+   * Makes an array for the cluster, if the node has one, else for its host.
+   *
+   * @param wanted its disks by their {@linkplain Disks#name names}
+   */
+  private void make(NewArray wanted) throws IOException {
+    Optional<String> cluster =
+        wanted.nodes() == 1 ? Optional.empty() : seat.map(ClusterSeat::cluster);
+    try (OpenDisks open = OpenDisks.toOverwrite(disks, wanted.allDisks())) {
+      if (cluster.isPresent() && !wanted.force()) {
+        SharedView.check(open.devices());
+      }
+      ArrayCreation.plan(wanted.on(open.devices(), cluster), env).overwrite();
+    }
+  }
+
+  private static DeviceException advised(DeviceException e) {
+    return new DeviceException(e.failure(), Failure.of(e).text(), e);
+  }
+
+  /**
+   * An array for programs in this process; closing it does nothing. While the array is out of use
+   * its requests fail. Once it is back, the next flush fails if something was written before that
+   * was not flushed.
+   */
+  public BlockDevice device(String array) throws IOException {
+    return new ProgramDevice(arrays, arrays.find(array));
+  }
+
+  /**
+   * Calls a listener for each event from now on, in order, on a thread of its own.
+   *
+   * @return ends that when it is closed; the node's end does, too
+   */
+  public Closeable listen(Consumer<NodeEvent> listener) {
+    return events.tellAll(listener, env.io());
+  }
+
+  /**
+   * Offers all arrays over NBD, those to come too.
+   *
+   * @return where, with the ports that the system chose
+   */
+  public synchronized List<Endpoint> export(Endpoint... addresses) throws IOException {
+    if (closed) {
+      throw ArrayException.failed("node %s has stopped".formatted(name()));
+    }
+    NbdServer server =
+        NbdServer.start(
+            NbdServerConfig.on(addresses).withTls(config.tls()).withAllowed(config.allowed()),
+            exports,
+            env);
+    nbd.add(server);
+    return server.addresses();
+  }
+
+  /** Where NBD clients find it, with the ports that the system chose. */
+  public List<Endpoint> nbdAddresses() {
+    return addressesOf(nbd).get();
+  }
+
+  /**
+   * Where iSCSI initiators find it, with the ports that the system chose; empty while another node
+   * of its cluster serves them.
+   */
+  public List<Endpoint> iscsiAddresses() {
+    return iscsi.addresses();
+  }
+
+  /** Where it reports its status, with the port that the system chose. */
+  public Optional<HttpAddress> httpAddress() {
+    return http.map(HttpEndpoint::address);
+  }
+
+  /** What the process prints when it serves. */
+  public String readyLine() {
+    return "ready name=%s socket=%s nbd=%s%s%s%s"
+        .formatted(
+            name(),
+            socket().map(Path::toString).orElse(""),
+            Joiner.on(',').join(nbdAddresses()),
+            iscsi.readyWords(),
+            httpAddress().map(address -> " http=" + address).orElse(""),
+            seat.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
+  }
+
+  /**
+   * Stops the node: requests of clients and initiators are finished, the arrays are stopped and say
+   * so in their superblocks, the node leaves its cluster, and everything is closed. That the node
+   * does not get on with leaving, as ZooKeeper is away, holds this up no longer than about a
+   * minute.
+   */
+  @Override
+  public synchronized void close() throws IOException {
+    if (closed) {
+      return;
+    }
+    closed = true;
+    status.close();
+    insight.close();
+    seat.ifPresent(ClusterSeat::prepareToLeave);
+    end();
+    LOG.log(Level.INFO, "node {0} has stopped", name());
+  }
+
+  /**
+   * Ends the node without leaving its cluster: to the other nodes, and on the disks of shared
+   * arrays, it looks as if the process had been killed. Its I/O has ended when this returns. Arrays
+   * that it has for itself are stopped.
+   */
+  public synchronized void kill() {
+    if (closed) {
+      return;
+    }
+    closed = true;
+    status.close();
+    insight.close();
+    seat.ifPresent(ClusterSeat::kill);
+    arrays.halted("the node was killed");
+    try {
+      end();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "node {0} was killed: {1}", name(), e.getMessage());
+    }
+  }
+
+  /** Whatever cannot be closed, the arrays are stopped. */
+  private void end() throws IOException {
+    arrays.aboutToStop();
+    try (Closer inReverse = Closer.create()) {
+      http.ifPresent(inReverse::register);
+      inReverse.register(events::close);
+      socket.ifPresent(inReverse::register);
+      seat.ifPresent(inReverse::register);
+      inReverse.register(iscsi);
+      inReverse.register(arrays::end);
+      nbd.reversed().forEach(inReverse::register);
+      inReverse.register(iscsi::endSessions);
+      control.ifPresent(inReverse::register);
+    }
+  }
+}

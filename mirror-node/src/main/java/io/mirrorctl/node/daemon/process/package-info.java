@@ -1,0 +1,7 @@
+/**
+ * The processes: {@link Node} puts the parts of a node together, and {@link DiskServer} serves one
+ * disk.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.node.daemon.process;

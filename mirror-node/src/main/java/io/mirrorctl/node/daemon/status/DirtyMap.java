@@ -1,0 +1,86 @@
+package io.mirrorctl.node.daemon.status;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.SlotImage;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.meter.MeteredDisk;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Where a slot of a bitmap has bits; the names are keys of JSON.
+ *
+ * @param cells a digit for each part of the array, from 0 (no chunk is dirty) to 9 (all are)
+ */
+record DirtyMap(int slot, long dirtyChunks, String cells) {
+  private static final int CELLS = 120;
+
+  /**
+   * Those of some slots, as a disk in sync has them now. Reads the disk past the array, which does
+   * not wait for it, nor count it.
+   */
+  static List<DirtyMap> of(NodeArray array, List<ArrayDetail.Slot> slots, NodeArrays arrays)
+      throws IOException {
+    Optional<MeteredDisk> disk =
+        array.status().members().stream()
+            .filter(member -> member.state() instanceof MemberState.InSync)
+            .map(ArrayStatus.MemberStatus::disk)
+            .findFirst()
+            .flatMap(arrays::disk);
+    return disk.isPresent() && !slots.isEmpty() ? of(disk.get().device(), slots) : List.of();
+  }
+
+  private static List<DirtyMap> of(BlockDevice disk, List<ArrayDetail.Slot> slots)
+      throws IOException {
+    MemberMetadata metadata = MemberMetadata.read(disk);
+    List<DirtyMap> maps = new ArrayList<>();
+    for (ArrayDetail.Slot slot : slots) {
+      try {
+        SlotImage bits = metadata.readSlot(disk, slot.slot());
+        maps.add(
+            new DirtyMap(
+                slot.slot(),
+                bits.dirtyChunks(),
+                cells(bits.geometry().chunks(), bits.dirtyRanges())));
+      } catch (IllegalArgumentException e) {
+        throw new IOException(e.getMessage(), e); // it was being written
+      }
+    }
+    return maps;
+  }
+
+  static String cells(long chunks, List<SlotImage.ChunkRange> ranges) {
+    int cells = (int) Math.min(CELLS, chunks);
+    var dirty = new long[cells];
+    for (SlotImage.ChunkRange range : ranges) {
+      for (int cell = cellOf(range.first(), cells, chunks);
+          cell <= cellOf(range.last(), cells, chunks);
+          cell++) {
+        dirty[cell] +=
+            Math.min(range.last() + 1, firstOf(cell + 1, cells, chunks))
+                - Math.max(range.first(), firstOf(cell, cells, chunks));
+      }
+    }
+    var text = new StringBuilder(cells);
+    for (int cell = 0; cell < cells; cell++) {
+      long all = firstOf(cell + 1, cells, chunks) - firstOf(cell, cells, chunks);
+      text.append(Math.ceilDiv(9 * dirty[cell], all));
+    }
+    return text.toString();
+  }
+
+  private static long firstOf(int cell, int cells, long chunks) {
+    return Math.ceilDiv(cell * chunks, cells);
+  }
+
+  private static int cellOf(long chunk, int cells, long chunks) {
+    return (int) (chunk * cells / chunks);
+  }
+}

@@ -1,0 +1,244 @@
+package io.mirrorctl.node.daemon.status;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.status.HttpConnection.Page;
+import io.prometheus.metrics.expositionformats.PrometheusTextFormatWriter;
+import io.prometheus.metrics.model.snapshots.MetricSnapshots;
+import java.io.ByteArrayOutputStream;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.time.Duration;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Reports the status of a process over HTTP: {@code /metrics} for Prometheus, {@code /health} (the
+ * process answers), {@code /ready} (it does all that it is to do), and {@code /} for people with a
+ * browser. Nothing can be changed here.
+ *
+ * <p>At most {@value #MOST_CONNECTIONS} connections are open. When one more comes, the oldest that
+ * waits for its client is closed: a client that is silent, or only watches, keeps no other out.
+ * (The JDK's own server can only turn the newcomer away.) A client has {@value #LIMIT_SECONDS} s
+ * from its connection to send its request, and as long to take the answer.
+ *
+ * <p>Threading: any thread; each connection has one of {@link Env#io}.
+ */
+public final class HttpEndpoint implements Closeable {
+  static final int MOST_CONNECTIONS = 32;
+  static final int LIMIT_SECONDS = 10;
+
+  private static final System.Logger LOG = System.getLogger(HttpEndpoint.class.getName());
+  private static final int BACKLOG = 64;
+  private static final Page NOT_HERE = Page.text(404, "there are /metrics, /health and /ready");
+  private static final Duration ACCEPT_PAUSE = Duration.ofMillis(100);
+
+  /** For so long each client keeps its place: its request may be on the way. */
+  private static final long UNDISTURBED_MILLIS = 100;
+
+  private final HttpAddress address;
+  private final ServerSocket listener;
+  private volatile Source source;
+  private final Env env;
+
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition someEnded = lock.newCondition();
+
+  /** The oldest first. */
+  @GuardedBy("lock")
+  private final Set<HttpConnection> connections = new LinkedHashSet<>();
+
+  /** What the endpoint reports. */
+  interface Source {
+    MetricSnapshots metrics();
+
+    /** What is missing; empty if the process is ready. */
+    List<String> notReady();
+
+    /** What the page at {@code /} shows; empty if there is none. */
+    default Optional<LiveFeed> live() {
+      return Optional.empty();
+    }
+  }
+
+  private HttpEndpoint(HttpAddress address, ServerSocket listener, Source source, Env env) {
+    this.address = address;
+    this.listener = listener;
+    this.source = source;
+    this.env = env;
+  }
+
+  /** Serves when this returns. */
+  public static HttpEndpoint start(HttpAddress address, Source source, Env env) throws IOException {
+    var listener = new ServerSocket();
+    try {
+      listener.bind(
+          new InetSocketAddress(InetAddress.getByName(address.host()), address.port()), BACKLOG);
+    } catch (IOException e) {
+      listener.close();
+      throw new IOException(
+          "cannot listen on %s for HTTP: %s; give another address with --http"
+              .formatted(address, e.getMessage()),
+          e);
+    }
+    var taken = new HttpAddress(address.host(), listener.getLocalPort());
+    var endpoint = new HttpEndpoint(taken, listener, source, env);
+    env.io().execute(endpoint::acceptAll);
+    return endpoint;
+  }
+
+  /** Reports from this source from now on. */
+  public void tell(Source next) {
+    source = next;
+  }
+
+  /** Where it listens, with the port that the system chose. */
+  public HttpAddress address() {
+    return address;
+  }
+
+  private void acceptAll() {
+    while (!listener.isClosed()) {
+      try {
+        admit(listener.accept());
+      } catch (IOException | RuntimeException | OutOfMemoryError e) {
+        if (!listener.isClosed()) {
+          LOG.log(Level.WARNING, "http {0}: cannot accept: {1}", address, e.toString());
+          pause();
+        }
+      }
+    }
+  }
+
+  private void pause() {
+    try {
+      env.sleep(ACCEPT_PAUSE);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void admit(Socket socket) {
+    var connection = new HttpConnection(socket, env);
+    lock.lock();
+    try {
+      makeRoom();
+      connections.add(connection);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      connection.close();
+      return;
+    } finally {
+      lock.unlock();
+    }
+    try {
+      env.io()
+          .execute(() -> {
+            try {
+              connection.serve(this::page);
+            } finally {
+              ended(connection);
+            }
+          });
+    } catch (RuntimeException | OutOfMemoryError e) {
+      connection.close();
+      ended(connection);
+      throw e;
+    }
+    if (listener.isClosed()) {
+      connection.close();
+    }
+  }
+
+  @GuardedBy("lock")
+  private void makeRoom() throws InterruptedException {
+    while (connections.size() >= MOST_CONNECTIONS && !listener.isClosed()) {
+      long now = env.millis();
+      Optional<HttpConnection> oldest =
+          connections.stream()
+              .filter(HttpConnection::waitsForItsClient)
+              .filter(connection -> now - connection.sinceMillis() >= UNDISTURBED_MILLIS)
+              .findFirst();
+      if (oldest.isPresent()) {
+        oldest.get().close();
+        connections.remove(oldest.get());
+      } else {
+        var _ = someEnded.await(UNDISTURBED_MILLIS / 10, TimeUnit.MILLISECONDS);
+      }
+    }
+  }
+
+  private void ended(HttpConnection connection) {
+    lock.lock();
+    try {
+      connections.remove(connection);
+      someEnded.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private Page page(HttpRequest request) throws IOException {
+    if (!request.method().equals("GET") && !request.method().equals("HEAD")) {
+      Page refused = Page.text(405, "only GET and HEAD; nothing can be changed here");
+      return Page.of(
+          refused.status(), refused.type(), refused.body(), Map.of("Allow", "GET, HEAD"));
+    }
+    return switch (request.path()) {
+      case "/metrics" -> metrics();
+      case "/health" -> Page.text(200, "ok");
+      case "/ready" -> {
+        List<String> missing = source.notReady();
+        yield missing.isEmpty()
+            ? Page.text(200, "ready")
+            : Page.text(503, String.join("\n", missing));
+      }
+      default -> source.live().flatMap(live -> forPeople(request, live)).orElse(NOT_HERE);
+    };
+  }
+
+  /** Programs that do not ask for HTML get at {@code /} what they have always got. */
+  private static Optional<Page> forPeople(HttpRequest request, LiveFeed live) {
+    return switch (request.path()) {
+      case "/" -> request.takesHtml() ? Optional.of(live.page()) : Optional.empty();
+      case "/live" -> Optional.of(live.news());
+      default -> Optional.empty();
+    };
+  }
+
+  private Page metrics() throws IOException {
+    var body = new ByteArrayOutputStream();
+    PrometheusTextFormatWriter.create().write(body, source.metrics());
+    return Page.of(200, PrometheusTextFormatWriter.CONTENT_TYPE, body.toString(UTF_8), Map.of());
+  }
+
+  @Override
+  public void close() {
+    try {
+      listener.close();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "http: {0}", e.getMessage());
+    }
+    lock.lock();
+    try {
+      connections.forEach(HttpConnection::close);
+      someEnded.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+}

@@ -1,0 +1,155 @@
+package io.mirrorctl.node.daemon.status;
+
+import static com.google.common.html.HtmlEscapers.htmlEscaper;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.hash.Hashing;
+import com.google.common.io.Resources;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.status.HttpConnection.News;
+import io.mirrorctl.node.daemon.status.HttpConnection.Page;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.Base64;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/**
+ * The page at {@code /}, and what it receives as server-sent events: the state of the node, once a
+ * second if it has changed. All viewers get the same, and nothing is done while there are none.
+ *
+ * <p>Threading: any thread.
+ */
+final class LiveFeed {
+  private static final Duration PAUSE = Duration.ofSeconds(1);
+
+  /** A little less, so that each event has a new state. */
+  private static final long FRESH_MILLIS = 900;
+
+  /** So long the page waits for a state; without scripts, an old one would never be corrected. */
+  private static final long PAGE_MILLIS = 5_000;
+
+  private final CachedAnswer<Optional<Look>> state;
+  private final Env env;
+
+  /**
+   * @param look never asked twice at once
+   */
+  LiveFeed(Supplier<LiveState> look, Env env) {
+    this.state =
+        new CachedAnswer<>(
+            Optional.empty(), () -> Optional.of(Look.at(look.get())), FRESH_MILLIS, env);
+    this.env = env;
+  }
+
+  private record Look(LiveState state, String json) {
+    static Look at(LiveState state) {
+      return new Look(state, ControlJson.MAPPER.writeValueAsString(state));
+    }
+  }
+
+  /**
+   * The page with the present state in it, which may run its own script and nothing else. Its links
+   * are relative, so that it also works below a path of a proxy.
+   */
+  Page page() {
+    String first =
+        state
+            .fresh(PAGE_MILLIS)
+            .flatMap(look -> look)
+            .map(this::header)
+            .orElse("<h1>Connecting</h1>");
+    return Page.of(
+        200,
+        "text/html; charset=utf-8",
+        Document.HTML.replace("<!-- first state -->", first),
+        Document.HEADERS);
+  }
+
+  /** What is wrong, for browsers without scripts; and all the rest for the script. */
+  private String header(Look look) {
+    LiveState now = look.state();
+    var html = new StringBuilder();
+    html.append(
+        "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
+            .formatted(
+                env.wallClock().millis(), htmlEscaper().escape(look.json()), text(now.node())));
+    List<String> lines = now.concerns().stream().map(LiveState.Concern::text).toList();
+    String fine = now.arrays().isEmpty() ? "No array is in use" : "All is well";
+    html.append("<h1>%s</h1>".formatted(text(lines.isEmpty() ? fine : lines.getFirst())));
+    lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    return html.toString();
+  }
+
+  /** Names come from users, and must not become markup. */
+  private static String text(String text) {
+    return htmlEscaper().escape(PlainText.of(text));
+  }
+
+  /** Read when somebody wants to see it. */
+  private static final class Document {
+    private static final String HTML = read();
+    private static final String POLICY =
+        "default-src 'none'; script-src '%s'; style-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+            .formatted(hash(HTML, "script"), hash(HTML, "style"));
+    private static final ImmutableMap<String, String> HEADERS =
+        ImmutableMap.of(
+            "Content-Security-Policy", POLICY,
+            "X-Content-Type-Options", "nosniff",
+            "Referrer-Policy", "no-referrer",
+            "Cache-Control", "no-store");
+
+    private static String read() {
+      try {
+        return Resources.toString(Resources.getResource(LiveFeed.class, "live.html"), UTF_8);
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    }
+
+    /** Of what is between the only two tags of this name. */
+    private static String hash(String html, String tag) {
+      String begin = "<" + tag + ">";
+      String inside =
+          html.substring(html.indexOf(begin) + begin.length(), html.indexOf("</" + tag + ">"));
+      byte[] hash = Hashing.sha256().hashString(inside, UTF_8).asBytes();
+      return "sha256-" + Base64.getEncoder().encodeToString(hash);
+    }
+  }
+
+  /** The events for one viewer. */
+  Page news() {
+    return new Page(
+        200,
+        "text/event-stream",
+        "retry: 2000\n\n",
+        Map.of("Cache-Control", "no-store", "X-Accel-Buffering", "no"),
+        Optional.of(new Events()));
+  }
+
+  private final class Events implements News {
+    private String told = "";
+    private boolean begun;
+
+    @Override
+    public String next() throws InterruptedException {
+      if (begun) {
+        env.sleep(PAUSE);
+      }
+      begun = true;
+      String clock = "event: now\ndata: %d\n\n".formatted(env.wallClock().millis());
+      String now = state.get().map(Look::json).orElse("");
+      if (now.equals(told)) {
+        return clock;
+      }
+      told = now;
+      return clock + "data: " + now + "\n\n";
+    }
+  }
+}

@@ -1,0 +1,198 @@
+package io.mirrorctl.node.daemon.status;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.Waiter;
+import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.meter.UnderWay;
+import io.mirrorctl.node.daemon.status.LiveState.Absent;
+import io.mirrorctl.node.daemon.status.LiveState.Peer;
+import io.mirrorctl.node.daemon.status.LiveState.Shown;
+import io.mirrorctl.node.daemon.status.LiveState.Window;
+import io.mirrorctl.node.daemon.why.Insight;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * Puts together what the page at {@code /} shows. What may take long, as it asks ZooKeeper or a
+ * disk, is shown as it was before. Threading: one thread at a time.
+ */
+final class LiveView {
+  private static final int MOST_EVENTS = 20;
+
+  /** Bookkeeping, which means nothing to people. */
+  private static final String SUPERBLOCKS = "superblocks-written";
+
+  private static final long CLUSTER_MILLIS = 500;
+  private static final long AWAY_MILLIS = 2_000;
+  private static final long MAPS_MILLIS = 2_000;
+  private static final long WAITS_MILLIS = 1_000;
+
+  private final SlotNames slots;
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final EventFeed events;
+  private final Env env;
+  private final RecentRequests requests;
+  private final CachedAnswer<Cluster> cluster;
+  private final CachedAnswer<List<AwayNode>> away;
+  private final CachedAnswer<List<Waiter>> waits;
+  private final Map<NodeArray, CachedAnswer<List<DirtyMap>>> maps = new HashMap<>();
+
+  /** What the node's own part in the cluster says. */
+  private record Cluster(Optional<ClusterLook> look, List<ClusterMembers.Member> members) {}
+
+  LiveView(
+      SlotNames slots, NodeArrays arrays, Scans scans, EventFeed events, Insight insight, Env env) {
+    this.slots = slots;
+    this.arrays = arrays;
+    this.scans = scans;
+    this.events = events;
+    this.env = env;
+    this.requests = new RecentRequests(env);
+    this.cluster =
+        new CachedAnswer<>(
+            new Cluster(Optional.empty(), List.of()), this::look, CLUSTER_MILLIS, env);
+    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
+    this.waits =
+        new CachedAnswer<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
+  }
+
+  private Cluster look() throws IOException {
+    return slots.seat().isPresent()
+        ? new Cluster(Optional.of(slots.seat().get().look()), slots.seat().get().members().nodes())
+        : new Cluster(Optional.empty(), List.of());
+  }
+
+  LiveState now() {
+    long now = env.wallClock().millis();
+    List<NodeArray> all = List.copyOf(arrays.all());
+    maps.keySet().retainAll(all);
+    List<Shown> shown =
+        all.stream()
+            .map(array -> shown(array, maps.computeIfAbsent(array, this::maps).get()))
+            .toList();
+    List<Absent> absent = absent();
+    Cluster there = cluster.get();
+    List<Peer> nodes = nodes(there, now);
+    return new LiveState(
+        slots.self(),
+        slots.seat().map(ClusterSeat::cluster),
+        Problems.of(slots.self(), now, there.look(), shown, absent, nodes),
+        shown,
+        absent,
+        nodes,
+        waits.get(),
+        events.last().stream()
+            .filter(event -> !event.event().equals(SUPERBLOCKS))
+            .limit(MOST_EVENTS)
+            .toList());
+  }
+
+  /** Only what is wrong; reads no disk. */
+  List<LiveState.Concern> concerns() {
+    long now = env.wallClock().millis();
+    List<Shown> shown = arrays.all().stream().map(array -> shown(array, List.of())).toList();
+    Cluster there = cluster.get();
+    return Problems.of(slots.self(), now, there.look(), shown, absent(), nodes(there, now));
+  }
+
+  private Shown shown(NodeArray array, List<DirtyMap> dirty) {
+    ArrayDetail detail = ArrayReports.detail(array, slots, Optional.empty());
+    List<Window> windows = new ArrayList<>();
+    array
+        .mirror()
+        .windows()
+        .forEach((slot, ranges) -> windows.add(window(slots.nameOf(array, slot), ranges)));
+    return new Shown(
+        detail,
+        requests.of(array.clients()),
+        detail.members().stream()
+            .map(disk -> arrays.disk(disk.path()).map(requests::of).orElse(List.of()))
+            .toList(),
+        dirty,
+        windows,
+        array
+            .clients()
+            .underWay()
+            .oldest()
+            .map(UnderWay.Oldest::atLeastMillis)
+            .filter(millis -> millis >= Problems.LONG_MILLIS)
+            .orElse(0L));
+  }
+
+  private CachedAnswer<List<DirtyMap>> maps(NodeArray array) {
+    return new CachedAnswer<>(
+        List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
+  }
+
+  /** From the first to the last place, as parts lie close together. */
+  private static Window window(String node, List<SectorRange> ranges) {
+    return Window.of(
+        node,
+        new SectorRange(
+            ranges.stream().mapToLong(SectorRange::start).min().orElseThrow(),
+            ranges.stream().mapToLong(SectorRange::end).max().orElseThrow()));
+  }
+
+  private List<Absent> absent() {
+    return scans.absent().stream()
+        .map(gone -> new Absent(gone.array(), gone.cause().state(), gone.reason()))
+        .sorted(Comparator.comparing(Absent::name))
+        .toList();
+  }
+
+  private List<Peer> nodes(Cluster there, long now) {
+    Map<Integer, ClusterLook.Peer> silent = new HashMap<>();
+    there
+        .look()
+        .ifPresent(look ->
+            look.peers().stream()
+                .filter(peer -> peer.isSilent() || peer.waiting().isPresent())
+                .forEach(peer -> silent.put(peer.number(), peer)));
+    return Stream.concat(
+            there.members().stream()
+                .map(node -> peer(node, Optional.ofNullable(silent.get(node.number())), now)),
+            away.get().stream()
+                .filter(gone ->
+                    there.members().stream().noneMatch(node -> node.number() == gone.number()))
+                .map(LiveView::peer))
+        .sorted(Comparator.comparingInt(Peer::number))
+        .toList();
+  }
+
+  private static Peer peer(
+      ClusterMembers.Member node, Optional<ClusterLook.Peer> silent, long now) {
+    return new Peer(
+        node.name(),
+        node.number(),
+        silent.isPresent() ? "silent" : node.state(),
+        silent.map(peer -> now - peer.silentMillis()),
+        node.waiting());
+  }
+
+  private static Peer peer(AwayNode gone) {
+    return new Peer(
+        gone.name(),
+        gone.number(),
+        gone.lost() ? "lost" : "left",
+        Optional.of(gone.sinceMillis()).filter(millis -> millis > 0),
+        Optional.empty());
+  }
+}

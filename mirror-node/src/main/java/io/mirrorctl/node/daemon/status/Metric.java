@@ -1,0 +1,262 @@
+package io.mirrorctl.node.daemon.status;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ObjectArrays;
+import io.mirrorctl.node.daemon.meter.MeteredDevice;
+import io.prometheus.metrics.model.snapshots.Labels;
+
+/**
+ * A metric that a node or a disk server has at {@code /metrics}. Dashboards and alarms rely on
+ * names, types and labels: add metrics, but change none.
+ *
+ * <p>Threading: immutable.
+ */
+public final class Metric {
+  /** What its values are. */
+  public enum Type {
+    /** Goes up and down. */
+    GAUGE,
+    /** Only rises, and begins again at 0. */
+    COUNTER,
+    /** How long requests took, in seconds. */
+    HISTOGRAM
+  }
+
+  /** Every metric that is made, so that none can be missing in {@link #ALL}. */
+  private static final ImmutableList.Builder<Metric> MADE = ImmutableList.builder();
+
+  static final Metric READY = gauge("ready", "1 while /ready answers 200, else 0.");
+
+  static final Metric ARRAY_STATE =
+      gauge(
+          "array_state",
+          "1 for the state that the command status shows, 0 for each other state.",
+          "array",
+          "state");
+  static final Metric ARRAY_DEGRADED =
+      gauge("array_degraded", "1 if a role has no member that holds all data, else 0.", "array");
+  static final Metric ARRAY_SIZE = gauge("array_size_bytes", "Size of the array.", "array");
+  static final Metric ARRAY_MEMBERS_WANTED =
+      gauge("array_members_wanted", "Number of roles.", "array");
+  static final Metric ARRAY_MEMBERS =
+      gauge(
+          "array_members",
+          "Disks by state: in-sync, recovering, replacing, spare, faulty.",
+          "array",
+          "state");
+  static final Metric ARRAY_DIRTY_CHUNKS =
+      gauge("array_dirty_chunks", "Dirty chunks in this node's slot of the bitmap.", "array");
+  static final Metric ARRAY_NEEDED_CHUNKS =
+      gauge(
+          "array_needed_chunks",
+          "Chunks in which members may differ, and that are to be copied.",
+          "array");
+  static final Metric ARRAY_BITMAP_WRITES =
+      counter(
+          "array_bitmap_writes",
+          "Pages of the bitmap written since the array was assembled, each to all disks.",
+          "array");
+  static final Metric ARRAY_SYNC_PROGRESS =
+      gauge(
+          "array_sync_progress_ratio",
+          "Progress of copying or checking, 0 to 1. Absent while nothing is copied or checked.",
+          "array",
+          "action");
+  static final Metric ARRAY_SYNC_SPEED =
+      gauge(
+          "array_sync_speed_bytes_per_second",
+          "Speed of copying or checking. Absent while nothing is copied or checked.",
+          "array",
+          "action");
+  static final Metric ARRAY_SYNC_PAUSED =
+      gauge(
+          "array_sync_paused",
+          "1 if copying or checking is paused, else 0. Absent while there is nothing to do.",
+          "array",
+          "action");
+  static final Metric ARRAY_CHECKSUMS_COVERED =
+      gauge(
+          "array_checksums_covered_bytes",
+          "How much of the array has checksums. Absent if they are off.",
+          "array");
+  static final Metric ARRAY_UNRESOLVED_BLOCKS =
+      counter(
+          "array_unresolved_blocks",
+          "How often a block of 4096 bytes matched its checksum on no disk. Absent without checksums.",
+          "array");
+  static final OfRequests ARRAY_REQUESTS =
+      new OfRequests("array", "by clients (NBD, iSCSI)", "array");
+
+  static final Metric DISK_READ_ERRORS =
+      counter(
+          "disk_read_errors",
+          "Sectors that could not be read since the array took the disk into use.",
+          "array",
+          "disk");
+  static final Metric DISK_WRONG_BLOCKS =
+      counter(
+          "disk_wrong_blocks",
+          "Blocks of 4096 bytes that did not match their checksums while another disk did. Absent"
+              + " without checksums.",
+          "array",
+          "disk");
+  static final OfRequests DISK_REQUESTS =
+      new OfRequests("disk", "on the disk (metadata and copies too)", "array", "disk");
+
+  static final Metric CLUSTER_JOINED =
+      gauge("cluster_joined", "1 if the node is in its cluster, else 0.", "cluster");
+  static final Metric CLUSTER_LEASE_REMAINING =
+      gauge(
+          "cluster_lease_remaining_seconds",
+          "Time until the node's lease ends and holds I/O to shared arrays, if it is not renewed."
+              + " 0 if it has ended.",
+          "cluster");
+  static final Metric CLUSTER_EPOCH =
+      gauge("cluster_epoch", "Number of the cluster's current view.", "cluster");
+  static final Metric CLUSTER_NODES =
+      gauge("cluster_nodes", "Nodes of the cluster by state.", "cluster", "state");
+  static final Metric CLUSTER_HEADS_WITHOUT_ADDRESS =
+      gauge(
+          "cluster_heads_without_address",
+          "Nodes that serve iSCSI targets with others, but have no address of their own. Above 0,"
+              + " hosts may find only one path.",
+          "cluster");
+  static final Metric CLUSTER_NODE_UP =
+      gauge(
+          "cluster_node_up",
+          "1 for a node in the cluster. 0 for one that died, until it is back or ejected. Absent for"
+              + " one that left.",
+          "cluster",
+          "node");
+
+  static final Metric ISCSI_LUNS = gauge("iscsi_luns", "LUNs of the target.", "target");
+  static final Metric ISCSI_HEADS =
+      gauge("iscsi_heads", "Nodes that serve the target now.", "target");
+  static final Metric ISCSI_SESSIONS = gauge("iscsi_sessions", "Sessions of initiators.", "target");
+  static final Metric ISCSI_COMMANDS =
+      counter("iscsi_commands", "SCSI commands from initiators.", "target");
+  static final Metric ISCSI_READ_BYTES =
+      counter("iscsi_read_bytes", "Data sent to initiators.", "target");
+  static final Metric ISCSI_WRITTEN_BYTES =
+      counter("iscsi_written_bytes", "Data received from initiators.", "target");
+
+  static final Metric ZOOKEEPER_OPERATIONS =
+      counter(
+          "zookeeper_operations",
+          "Operations since the node's session with ZooKeeper began: commit (without renewals),"
+              + " renewal (of the lease), read, change (that ZooKeeper reported).",
+          "kind");
+
+  static final Metric SERVED_DISK_CONNECTIONS =
+      gauge(
+          "served_disk_connections",
+          "NBD connections, including those that are being set up.",
+          "disk");
+  static final OfRequests SERVED_DISK_REQUESTS =
+      new OfRequests("served_disk", "by clients", "disk");
+
+  /** All that there are. */
+  public static final ImmutableList<Metric> ALL = MADE.build();
+
+  private final Type type;
+  private final String name;
+  private final String help;
+  private final ImmutableList<String> labels;
+
+  private Metric(Type type, String name, String help, String... labels) {
+    this.type = type;
+    this.name = "mirrorctl_" + name;
+    this.help = help;
+    this.labels = ImmutableList.copyOf(labels);
+  }
+
+  private static Metric gauge(String name, String help, String... labels) {
+    return made(new Metric(Type.GAUGE, name, help, labels));
+  }
+
+  private static Metric counter(String name, String help, String... labels) {
+    return made(new Metric(Type.COUNTER, name, help, labels));
+  }
+
+  private static Metric made(Metric metric) {
+    MADE.add(metric);
+    return metric;
+  }
+
+  /** The metrics of the requests that a {@link MeteredDevice} counts. */
+  static final class OfRequests {
+    final Metric reads;
+    final Metric readBytes;
+    final Metric writes;
+    final Metric writtenBytes;
+    final Metric flushes;
+    final Metric failures;
+    final Metric duration;
+    final Metric underWay;
+    final Metric oldest;
+
+    /**
+     * @param where ends the sentence
+     */
+    private OfRequests(String name, String where, String... labels) {
+      reads = counter(name + "_reads", "Successful reads %s.".formatted(where), labels);
+      readBytes = counter(name + "_read_bytes", "Bytes read %s.".formatted(where), labels);
+      writes =
+          counter(
+              name + "_writes",
+              "Successful writes %s, including zeroes and discards.".formatted(where),
+              labels);
+      writtenBytes =
+          counter(
+              name + "_written_bytes",
+              "Bytes written %s, including zeroes and discards.".formatted(where),
+              labels);
+      flushes = counter(name + "_flushes", "Successful flushes %s.".formatted(where), labels);
+      failures = counter(name + "_failed_requests", "Failed requests %s.".formatted(where), labels);
+      duration =
+          made(
+              new Metric(
+                  Type.HISTOGRAM,
+                  name + "_request_duration_seconds",
+                  "Duration of successful requests %s: read, write, flush.".formatted(where),
+                  ObjectArrays.concat(labels, "request")));
+      underWay =
+          gauge(name + "_requests_under_way", "Requests %s in flight.".formatted(where), labels);
+      oldest =
+          gauge(
+              name + "_oldest_request_seconds",
+              "Least age of the oldest request %s in flight. 0 if there is none.".formatted(where),
+              labels);
+    }
+  }
+
+  /** What its values are. */
+  public Type type() {
+    return type;
+  }
+
+  /** Its name in queries; those of a histogram have {@code _bucket} or the like after it. */
+  public String name() {
+    return type == Type.COUNTER ? name + "_total" : name;
+  }
+
+  /** Its name as Prometheus' library has it, which adds the ends. */
+  String family() {
+    return name;
+  }
+
+  /** What it says. */
+  public String help() {
+    return help;
+  }
+
+  /** The names of its labels. */
+  public ImmutableList<String> labels() {
+    return labels;
+  }
+
+  /** Its labels with these values, in the same order. */
+  Labels labels(String... values) {
+    return Labels.of(labels.toArray(String[]::new), values);
+  }
+}

@@ -1,0 +1,202 @@
+package io.mirrorctl.node.daemon.status;
+
+import com.google.common.collect.ObjectArrays;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.meter.MeteredDevice;
+import io.mirrorctl.node.daemon.meter.UnderWay;
+import io.mirrorctl.node.targets.TargetStatus;
+import io.prometheus.metrics.model.snapshots.MetricSnapshots;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+
+/** A node in numbers. Threading: any thread. */
+final class NodeMetrics {
+  private static final System.Logger LOG = System.getLogger(NodeMetrics.class.getName());
+
+  private static final List<String> STATES =
+      List.of(
+          "clean",
+          "active",
+          "resyncing",
+          "degraded",
+          "recovering",
+          "failed",
+          "halted",
+          "path-lost",
+          "waiting");
+
+  private static final List<String> MEMBER_STATES =
+      List.of("in-sync", "recovering", "replacing", "spare", "faulty");
+
+  private static final long AWAY_MILLIS = 1_000;
+
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final SlotNames slots;
+
+  private final NodeIscsi iscsi;
+  private final CachedAnswer<List<AwayNode>> away;
+
+  NodeMetrics(NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, Env env) {
+    this.arrays = arrays;
+    this.scans = scans;
+    this.slots = slots;
+
+    this.iscsi = iscsi;
+    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
+  }
+
+  MetricSnapshots collect(boolean ready) {
+    var families = new Families();
+    families.add(Metric.READY, ready ? 1 : 0);
+    for (NodeArray array : arrays.all()) {
+      addArray(array, families);
+    }
+    scans.absent().forEach(gone -> addState(gone.array(), gone.cause().state(), families));
+    slots.seat().ifPresent(in -> addCluster(in, families));
+    Map<String, TargetTraffic> traffic = iscsi.traffic();
+    for (TargetStatus target : iscsi.list()) {
+      addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
+    }
+    return families.all();
+  }
+
+  private static void addTarget(TargetStatus target, TargetTraffic done, Families to) {
+    to.add(Metric.ISCSI_LUNS, target.luns().size(), target.iqn());
+    to.add(Metric.ISCSI_HEADS, target.heads().size(), target.iqn());
+    to.add(Metric.ISCSI_SESSIONS, target.sessions().size(), target.iqn());
+    to.add(Metric.ISCSI_COMMANDS, done.commands(), target.iqn());
+    to.add(Metric.ISCSI_READ_BYTES, done.readBytes(), target.iqn());
+    to.add(Metric.ISCSI_WRITTEN_BYTES, done.writtenBytes(), target.iqn());
+  }
+
+  private static void addState(String array, String state, Families to) {
+    for (String one : STATES) {
+      to.add(Metric.ARRAY_STATE, one.equals(state) ? 1 : 0, array, one);
+    }
+  }
+
+  private void addArray(NodeArray array, Families to) {
+    ArrayStatus status = array.status();
+    String name = array.name();
+    addState(name, ArrayReports.state(status, slots.sync(array)), to);
+    to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
+    to.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
+    to.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
+    to.add(Metric.ARRAY_DIRTY_CHUNKS, status.dirtyChunks(), name);
+    to.add(Metric.ARRAY_NEEDED_CHUNKS, status.neededChunks(), name);
+    to.add(Metric.ARRAY_BITMAP_WRITES, array.mirror().bitmapWrites(), name);
+    addMembers(name, status, to);
+    addSync(array, status, to);
+    array.mirror().checksums().status().ifPresent(on -> addChecksums(name, on, status, to));
+    addRequests(Metric.ARRAY_REQUESTS, array.clients(), to, name);
+  }
+
+  private static void addChecksums(
+      String array, Checksums.Status checksums, ArrayStatus status, Families to) {
+    to.add(Metric.ARRAY_CHECKSUMS_COVERED, checksums.coveredBytes(), array);
+    to.add(Metric.ARRAY_UNRESOLVED_BLOCKS, checksums.unresolvedBlocks(), array);
+    for (ArrayStatus.MemberStatus member : status.members()) {
+      long wrong = checksums.wrongBlocks().getOrDefault(member.disk(), 0L);
+      to.add(Metric.DISK_WRONG_BLOCKS, wrong, array, member.disk());
+    }
+  }
+
+  private void addMembers(String array, ArrayStatus status, Families to) {
+    Map<String, Integer> counts = new TreeMap<>();
+    MEMBER_STATES.forEach(state -> counts.put(state, 0));
+    for (ArrayStatus.MemberStatus member : status.members()) {
+      counts.merge(member.state().word(), 1, Integer::sum);
+      to.add(Metric.DISK_READ_ERRORS, member.readErrors(), array, member.disk());
+      arrays
+          .disk(member.disk())
+          .ifPresent(disk -> addRequests(Metric.DISK_REQUESTS, disk, to, array, member.disk()));
+    }
+    counts.forEach((state, count) -> to.add(Metric.ARRAY_MEMBERS, count, array, state));
+  }
+
+  /**
+   * Adds the requests of a device.
+   *
+   * @param labels the values of the metrics' labels
+   */
+  static void addRequests(
+      Metric.OfRequests metrics, MeteredDevice device, Families to, String... labels) {
+    MeteredDevice.Counts counts = device.counts();
+    to.add(metrics.reads, counts.reads(), labels);
+    to.add(metrics.readBytes, counts.readBytes(), labels);
+    to.add(metrics.writes, counts.writes(), labels);
+    to.add(metrics.writtenBytes, counts.writtenBytes(), labels);
+    to.add(metrics.flushes, counts.flushes(), labels);
+    to.add(metrics.failures, counts.failures(), labels);
+    device
+        .latencies()
+        .forEach(
+            (kind, times) -> to.add(metrics.duration, times, ObjectArrays.concat(labels, kind)));
+    Optional<UnderWay.Oldest> oldest = device.underWay().oldest();
+    to.add(metrics.underWay, oldest.map(UnderWay.Oldest::requests).orElse(0L), labels);
+    to.add(metrics.oldest, oldest.map(UnderWay.Oldest::atLeastMillis).orElse(0L) / 1000.0, labels);
+  }
+
+  private static void addSync(NodeArray array, ArrayStatus status, Families to) {
+    ArrayReports.sync(status, array.sync())
+        .ifPresent(sync -> {
+          String[] labels = {array.name(), sync.action()};
+          to.add(Metric.ARRAY_SYNC_PROGRESS, sync.percent() / 100, labels);
+          to.add(Metric.ARRAY_SYNC_SPEED, sync.bytesPerSecond(), labels);
+          to.add(Metric.ARRAY_SYNC_PAUSED, sync.paused() ? 1 : 0, labels);
+        });
+  }
+
+  private void addCluster(ClusterSeat seat, Families to) {
+    Optional<ClusterLook> look = Optional.empty();
+    try {
+      look = Optional.of(seat.look());
+    } catch (IOException e) {
+      LOG.log(Level.INFO, "metrics: {0}", e.getMessage());
+    }
+    String cluster = seat.cluster();
+    to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterLook::view).isPresent() ? 1 : 0, cluster);
+    to.add(
+        Metric.CLUSTER_LEASE_REMAINING,
+        look.flatMap(ClusterLook::lease).map(ClusterLook.LeaseLook::leftMillis).orElse(0L) / 1000.0,
+        cluster);
+    to.add(Metric.CLUSTER_HEADS_WITHOUT_ADDRESS, iscsi.headsWithoutAddress().size(), cluster);
+    look.flatMap(ClusterLook::view).ifPresent(view -> addView(view, cluster, to));
+  }
+
+  private void addView(ClusterLook.View view, String cluster, Families to) {
+    to.add(Metric.CLUSTER_EPOCH, view.epoch(), cluster);
+    view.nodes().forEach((state, count) -> to.add(Metric.CLUSTER_NODES, count, cluster, state));
+    view.names().forEach(name -> to.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));
+    away.get().stream()
+        .filter(AwayNode::lost)
+        .filter(node -> !view.names().contains(node.name()))
+        .forEach(node -> to.add(Metric.CLUSTER_NODE_UP, 0, cluster, node.name()));
+    ClusterMembers.ZooKeeperUse use = view.zookeeper();
+    Map.of(
+            "commit", use.commits() - use.renewals(),
+            "renewal", use.renewals(),
+            "read", use.reads(),
+            "change", use.changes())
+        .forEach((kind, count) -> to.add(Metric.ZOOKEEPER_OPERATIONS, count, kind));
+  }
+}

@@ -1,0 +1,135 @@
+package io.mirrorctl.node.daemon.status;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.AbsentArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.why.Insight;
+import io.prometheus.metrics.model.snapshots.MetricSnapshots;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/**
+ * What a node reports unasked: over HTTP, and in its log for as long as something is wrong.
+ *
+ * <p>Threading: any thread.
+ */
+public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
+  private final NodeConfig config;
+  private final SlotNames slots;
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final NodeMetrics metrics;
+  private final LiveFeed live;
+  private final Reminder reminder;
+  private volatile boolean serves;
+
+  public NodeStatus(
+      NodeConfig config,
+      SlotNames slots,
+      NodeArrays arrays,
+      Scans scans,
+      NodeIscsi iscsi,
+      Insight insight,
+      EventFeed events,
+      Env env) {
+    this.config = config;
+    this.slots = slots;
+    this.arrays = arrays;
+    this.scans = scans;
+    this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, env);
+    Supplier<LiveView> view = () -> new LiveView(slots, arrays, scans, events, insight, env);
+    this.live = new LiveFeed(view.get()::now, env);
+    // a new view each time: an old one may answer with what it saw ten minutes ago
+    this.reminder = new Reminder(() -> view.get().concerns(), env);
+  }
+
+  /** The status of a node that is not in its cluster yet. */
+  public record Joining(String name) implements HttpEndpoint.Source {
+    @Override
+    public MetricSnapshots metrics() {
+      return MetricSnapshots.builder().build();
+    }
+
+    @Override
+    public List<String> notReady() {
+      return List.of("node %s is not in its cluster yet".formatted(name));
+    }
+  }
+
+  /** The node serves from now on. */
+  public void start() {
+    reminder.start();
+    serves = true;
+  }
+
+  /** The node is stopping. */
+  @Override
+  public void close() {
+    serves = false;
+    reminder.close();
+  }
+
+  @Override
+  public MetricSnapshots metrics() {
+    return metrics.collect(notReady().isEmpty());
+  }
+
+  @Override
+  public Optional<LiveFeed> live() {
+    return Optional.of(live);
+  }
+
+  /** What the node lacks of what its command line and its configuration file ask of it. */
+  @Override
+  public List<String> notReady() {
+    if (!serves) {
+      return List.of("node %s is starting, or stopping".formatted(config.name()));
+    }
+    Stream<String> missing =
+        Stream.concat(
+                config.arrays().stream().map(NodeRequest.Assemble::array),
+                config.scan().arrays().stream().map(WantedArray::name))
+            .distinct()
+            .filter(array -> !arrays.runs(array))
+            .map(array -> "array %s is not in use: %s".formatted(array, reason(array)));
+    return Stream.concat(missing, slots.seat().flatMap(NodeStatus::missing).stream()).toList();
+  }
+
+  private String reason(String array) {
+    return scans.absent().stream()
+        .filter(gone -> gone.array().equals(array))
+        .map(AbsentArray::reason)
+        .findFirst()
+        .orElse("it was stopped");
+  }
+
+  private static Optional<String> missing(ClusterSeat seat) {
+    ClusterLook look;
+    try {
+      look = seat.look();
+    } catch (IOException e) {
+      return Optional.of(e.getMessage());
+    }
+    if (look.out().isPresent()) {
+      return Optional.of(
+          "the node is not in cluster %s: %s".formatted(look.cluster(), look.out().get().reason()));
+    }
+    boolean leased = look.lease().filter(lease -> lease.leftMillis() > 0).isPresent();
+    return leased
+        ? Optional.empty()
+        : Optional.of(
+            "the lease is over: ZooKeeper at %s has not renewed it".formatted(look.zookeeper()));
+  }
+}

@@ -1,0 +1,7 @@
+/**
+ * What a node or a disk server reports unasked. {@link HttpEndpoint} serves {@link Metric}s,
+ * readiness and the status page of a {@link NodeStatus}.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.node.daemon.status;

@@ -1,0 +1,86 @@
+package io.mirrorctl.node.daemon.why;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.StringJoiner;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import tools.jackson.databind.JsonNode;
+
+/**
+ * What operators have asked this node to change, and is not done yet.
+ *
+ * <p>Threading: any thread.
+ */
+public final class RunningCommands {
+  /** Requests that only look, or wait because that is what was asked for. */
+  private static final Set<String> LOOKS =
+      Set.of(
+          "config", "detail", "status", "members", "fencing", "quorum", "locks", "why", "monitor",
+          "wait", "dry-run", "targets", "disk-io");
+
+  private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
+  private final Env env;
+
+  RunningCommands(Env env) {
+    this.env = env;
+  }
+
+  /** A command that is being carried out; ends when closed. */
+  public final class Running implements AutoCloseable {
+    /** As it was typed, or nearly so. */
+    final String text;
+
+    /** What it is about, if that is an array. */
+    final Optional<String> array;
+
+    final long sinceMillis = env.millis();
+
+    private Running(String text, Optional<String> array) {
+      this.text = text;
+      this.array = array;
+    }
+
+    @Override
+    public void close() {
+      running.remove(this);
+    }
+  }
+
+  /** The request is being carried out from now on. */
+  Running begin(NodeRequest<?> request) {
+    JsonNode json = ControlJson.MAPPER.valueToTree(request);
+    String word = json.path("do").asString("");
+    var text = new StringJoiner(" ").add(typed(request, word));
+    for (String key : List.of("array", "disk", "node")) {
+      if (json.path(key).isString()) {
+        text.add(json.get(key).asString());
+      }
+    }
+    var one = new Running(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
+    if (!LOOKS.contains(word)) {
+      running.add(one);
+    }
+    return one;
+  }
+
+  private static String typed(NodeRequest<?> request, String word) {
+    return switch (request) {
+      case NodeRequest.Scrub scrub -> scrub(scrub);
+      case NodeRequest.ChangeTarget change -> change.target().typed();
+      default -> word;
+    };
+  }
+
+  private static String scrub(NodeRequest.Scrub request) {
+    return request.repair() ? "repair" : "check";
+  }
+
+  /** In the order in which they came. */
+  List<Running> all() {
+    return List.copyOf(running);
+  }
+}

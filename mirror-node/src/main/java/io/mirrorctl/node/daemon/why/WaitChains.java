@@ -1,0 +1,119 @@
+package io.mirrorctl.node.daemon.why;
+
+import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.node.daemon.Waiter;
+import io.mirrorctl.node.daemon.arrays.AbsentArray;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * Builds chains from what a node sees: what waits, for what, and what keeps that from happening.
+ * What was reported as a reason is not reported again on its own.
+ *
+ * <p>Threading: one thread, once.
+ */
+final class WaitChains {
+  /** Shorter waits are what happens all the time, as long as the node has its lease. */
+  static final long SHORTEST_MILLIS = 1000;
+
+  private final WaitSources seen;
+  private final NodeChains node;
+
+  private WaitChains(WaitSources seen) {
+    this.seen = seen;
+    this.node = new NodeChains(seen);
+  }
+
+  /** All waiters; empty if none has waited for a second. */
+  static List<Waiter> of(WaitSources seen) {
+    return new WaitChains(seen).all();
+  }
+
+  private List<Waiter> all() {
+    List<Waiter> all = new ArrayList<>();
+    seen.arrays().forEach(array -> all.addAll(new ArrayChains(array, node).all()));
+    seen.away().forEach(away -> all.add(away(away)));
+    seen.commands().stream()
+        .filter(command -> isOfNode(command))
+        .map(command -> node.command(command, reasons(command)))
+        .forEach(all::add);
+    all.addAll(node.trouble());
+    long shortest = isWithoutLease() ? 0 : SHORTEST_MILLIS;
+    return firstTold(all.stream().filter(waiter -> waiter.hasLasted(shortest)).toList());
+  }
+
+  /** Never a passing matter, though what is waited for changes when the node halts or returns. */
+  private boolean isWithoutLease() {
+    return seen.cluster()
+        .filter(cluster ->
+            cluster.out().isPresent()
+                || cluster.hold().filter(hold -> hold.cause() == HoldCause.LEASE).isPresent())
+        .isPresent();
+  }
+
+  /** Without those that are a reason of one before them. */
+  private static List<Waiter> firstTold(List<Waiter> all) {
+    List<Waiter> kept = new ArrayList<>();
+    for (Waiter waiter : all) {
+      boolean told =
+          kept.stream()
+              .filter(before -> waiter.array().isEmpty() || waiter.array().equals(before.array()))
+              .anyMatch(before -> isToldOfArray(waiter, before) || isReason(waiter, before));
+      if (!told) {
+        kept.add(waiter);
+      }
+    }
+    return kept;
+  }
+
+  private static boolean isReason(Waiter waiter, Waiter of) {
+    return of.because().stream()
+        .anyMatch(reason -> isSame(waiter, reason) || isReason(waiter, reason));
+  }
+
+  /** Trouble of the node that was reported as that of an array. */
+  private static boolean isToldOfArray(Waiter waiter, Waiter before) {
+    return !before.array().equals(waiter.array()) && isSame(waiter, before);
+  }
+
+  private static boolean isSame(Waiter one, Waiter other) {
+    return one.who().equals(other.who()) && one.what().equals(other.what());
+  }
+
+  private boolean isOfNode(WaitSources.Command command) {
+    return command.array().isEmpty()
+        || seen.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
+  }
+
+  private List<Waiter> reasons(WaitSources.Command command) {
+    List<Waiter> reasons = new ArrayList<>();
+    command
+        .disk()
+        .map(disk ->
+            Waiter.of(
+                    seen.self(),
+                    "disk %s to answer old writes, which could still change it".formatted(disk))
+                .by(disk)
+                .advising(
+                    "they end when the disk is detached from this host; if they do not in 2 minutes, the node halts"))
+        .ifPresent(reasons::add);
+    reasons.addAll(node.trouble());
+    return reasons;
+  }
+
+  private Waiter away(AbsentArray away) {
+    Waiter waiter =
+        Waiter.of("a client of " + away.array(), "it to be in use here: " + away.reason())
+            .in(away.array());
+    Waiter timed = away.millis().isPresent() ? waiter.since(away.millis().getAsLong()) : waiter;
+    return switch (away.cause()) {
+      case HALTED -> timed.because(node.trouble());
+      case PATH_LOST ->
+          timed.advising(
+              "its disks are tried again and again, and other nodes may have it in use; mirrorctl"
+                  + " assemble tries at once, with --run also without a disk that is gone for good");
+      case NEVER_IN_USE ->
+          timed.advising("it is tried again and again; mirrorctl assemble --scan does so at once");
+    };
+  }
+}

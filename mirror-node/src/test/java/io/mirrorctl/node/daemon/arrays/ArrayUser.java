@@ -1,0 +1,45 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.JoinOutcome;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.LockspaceListener;
+import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.ha.RealMember;
+import java.io.IOException;
+import java.util.Map;
+
+/** A node that is in the lockspace of an array, and has nothing else of it. */
+final class ArrayUser implements AutoCloseable {
+  private final RealMember member;
+  private final Lockspace lockspace;
+
+  ArrayUser(EmbeddedZooKeeper server, int number) throws IOException {
+    member = new RealMember(server, "/users-of-an-array", number);
+    JoinOutcome joined =
+        Await.answer(
+            Lockspace.join(
+                member.node(),
+                "md-1",
+                new LockspaceSettings(4, Map.of()),
+                new LockspaceListener() {}),
+            "joining");
+    lockspace = ((JoinOutcome.Joined) joined).lockspace();
+    member.membership().onViewChange(lockspace::nodesGone);
+  }
+
+  Lockspace lockspace() {
+    return lockspace;
+  }
+
+  /** As a process that dies. */
+  void die() {
+    member.die();
+  }
+
+  @Override
+  public void close() {
+    member.close();
+  }
+}

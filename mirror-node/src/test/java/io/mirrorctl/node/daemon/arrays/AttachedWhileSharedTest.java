@@ -1,0 +1,115 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatCode;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.process.Node;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.UUID;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Hosts that have an array attached and no connection, while it becomes one of several nodes. */
+class AttachedWhileSharedTest {
+  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
+
+  @TempDir private Path directory;
+  private EmbeddedZooKeeper zookeeper;
+  private Node one;
+  private Node two;
+  private NodeRequest.Assemble vol;
+
+  @BeforeEach
+  void start() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 64 << 10).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    vol =
+        new NodeRequest.Assemble(
+            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+    one = start("one");
+    two = start("two");
+    var _ = one.ask(vol);
+  }
+
+  private Node start(String name) throws Exception {
+    return Node.start(
+        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
+            .withNbd(Endpoint.parse("127.0.0.1:0")),
+        Env.system());
+  }
+
+  @AfterEach
+  void stop() throws Exception {
+    two.close();
+    one.close();
+    zookeeper.close();
+  }
+
+  private static void bitmap(Node node, BitmapKind kind) throws IOException {
+    var _ =
+        node.ask(
+            new NodeRequest.ChangeBitmap(
+                "vol", kind, OptionalLong.empty(), OptionalInt.empty(), false));
+  }
+
+  private static NbdDevice attach(Node node, AttachLock.Client host, boolean returns)
+      throws IOException {
+    var uri = new NbdUri(false, node.nbdAddresses().getFirst(), "vol", Optional.empty());
+    return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, returns, Env.system());
+  }
+
+  /** Else it is refused for good afterwards, and loses what it has not flushed. */
+  @Test
+  void aHostBetweenTwoConnectionsKeepsTheBitmapAsItIs() throws Exception {
+    for (BitmapKind next : List.of(BitmapKind.CLUSTERED, BitmapKind.INTERNAL)) {
+      attach(one, H1, false).close();
+
+      assertThatThrownBy(() -> bitmap(one, next)).hasMessageContaining("host h1 has it attached");
+      attach(one, H1, true).detach();
+      await()
+          .untilAsserted(
+              () -> // a busy node notices late that the host has gone
+              assertThatCode(() -> bitmap(one, next)).doesNotThrowAnyException());
+    }
+  }
+
+  /** Else it would write old data over that of the other. */
+  @Test
+  void whoReturnsAfterTheArrayWasSharedIsNotLetIn() throws Exception {
+    attach(one, H1, false).close();
+    var _ = one.ask(new NodeRequest.Stop("vol"));
+    var _ = two.ask(vol);
+    bitmap(two, BitmapKind.CLUSTERED); // this node knows of no host
+    var _ = one.ask(vol);
+    attach(two, H2, false).detach();
+    var _ = two.ask(new NodeRequest.Stop("vol"));
+    bitmap(one, BitmapKind.INTERNAL); // the stop has waited for the host to go
+
+    assertThatThrownBy(() -> attach(one, H1, true)).hasMessageContaining(AttachLock.FOR_GOOD);
+    attach(one, H2, false).detach();
+    assertThat(one.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
+  }
+}

@@ -1,0 +1,67 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class NodeArraysTest {
+  @TempDir private Path directory;
+  private final NbdExports exports = new NbdExports();
+
+  private NodeArrays arrays() {
+    Env env = Env.system();
+    var disks = new Disks(NbdClientTls.DEFAULT, "node n1");
+    var search = new DiskSearch(List.of(), disks, env);
+    var events = new EventFeed(env.wallClock());
+    var announced = new AnnouncedDisks(disks, search, events, env);
+    var startup = new StartupArrays(List.of(), ScanConfig.NONE);
+    var last = new LastDisks(Optional.empty());
+    return new NodeArrays(
+        exports,
+        new ArrayStarter("n1", Duration.ofSeconds(30), disks, Optional.empty(), announced, env),
+        new DiskCatalog(search, startup, last, List::of),
+        new NextStart(startup, last, events, env),
+        events,
+        env);
+  }
+
+  /** Else its disks are in use, and nobody can stop it. */
+  @Test
+  void anArrayThatCannotBeOfferedIsStopped() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    var request =
+        new NodeRequest.Assemble(
+            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    exports.add("vol", new SimDisk("in the way", 4096), "");
+    NodeArrays arrays = arrays();
+
+    assertThatThrownBy(() -> arrays.assemble(request, Optional.empty()))
+        .isInstanceOf(IllegalArgumentException.class);
+    assertThat(arrays.all()).isEmpty();
+    try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
+      assertThat(mirror.array().status().degraded()).isFalse();
+    }
+  }
+}

@@ -1,0 +1,144 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.AttachLock;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class SharedAttachLockTest {
+  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+  private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
+  private static final Duration SHORT = Duration.ofMillis(50);
+
+  @TempDir Path directory;
+  private EmbeddedZooKeeper server;
+  private Node a;
+  private Node b;
+
+  private static final class Node implements AutoCloseable {
+    final ArrayUser user;
+    final SharedAttachLock lock;
+
+    Node(EmbeddedZooKeeper server, int number) throws IOException {
+      user = new ArrayUser(server, number);
+      lock = new SharedAttachLock(user.lockspace(), Env.system());
+    }
+
+    @Override
+    public void close() {
+      user.close();
+    }
+  }
+
+  @BeforeEach
+  void start() throws Exception {
+    server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+    a = new Node(server, 1);
+    b = new Node(server, 2);
+  }
+
+  @AfterEach
+  void stop() throws Exception {
+    a.close();
+    b.close();
+    server.close();
+  }
+
+  /** Whoever had it before does not matter. */
+  private static Optional<String> take(
+      Node node, AttachLock.Client client, boolean returns, Duration patience, Runnable wanted)
+      throws InterruptedException {
+    return node.lock.take(client, returns, patience, _ -> Optional.empty(), wanted);
+  }
+
+  /** Else nobody looks whether the first host is still there, when the second comes again. */
+  @Test
+  void theNodeThatHasAHostHearsOfEachOneThatWaits() throws Exception {
+    var heard = new AtomicInteger();
+    assertThat(take(a, H1, false, GiveUp.AFTER, heard::incrementAndGet)).isEmpty();
+
+    for (int i = 0; i < 3; i++) {
+      int before = heard.get();
+      await()
+          .atMost(GiveUp.AFTER)
+          .untilAsserted(() -> {
+            assertThat(take(b, H2, false, SHORT, () -> {}))
+                .hasValueSatisfying(why -> assertThat(why).contains("h1 has it attached"));
+            assertThat(heard.get()).isGreaterThan(before);
+          });
+    }
+    a.lock.release(false);
+    assertThat(take(b, H2, false, GiveUp.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void whoIsInterruptedWhileItWaitsKeepsNobodyOut() throws Exception {
+    assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+    Thread waiting =
+        Thread.ofPlatform()
+            .start(() -> {
+              try {
+                take(b, H2, false, GiveUp.AFTER, () -> {});
+              } catch (InterruptedException e) {
+                // as it should be
+              }
+            });
+    await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    waiting.interrupt();
+    waiting.join();
+    a.lock.release(false);
+
+    assertThat(take(a, H1, true, GiveUp.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void whoReturnsToAnArrayThatKnowsNobodyIsRefused() throws Exception {
+    assertThat(take(a, H1, true, GiveUp.AFTER, () -> {}))
+        .hasValueSatisfying(why -> assertThat(why).contains("made anew"));
+
+    assertThat(take(b, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+  }
+
+  @Test
+  void whoeverComesIsToldOfAClaimUntilItsHostHasDetachedTheArray() throws Exception {
+    List<AttachLock.Claim> claims = new ArrayList<>();
+    Function<AttachLock.Claim, Optional<String>> standing =
+        claim -> {
+          claims.add(claim);
+          return Optional.of("not yet");
+        };
+    assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
+    a.lock.release(false);
+    for (int i = 0; i < 2; i++) {
+      assertThat(b.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+    }
+    assertThat(a.lock.take(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    a.lock.release(false);
+    assertThat(b.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+
+    assertThat(claims).hasSize(3).allMatch(claim -> claim.holder().equals(H1));
+    assertThat(claims.get(1)).isEqualTo(claims.getFirst());
+    assertThat(claims.getLast()).isNotEqualTo(claims.getFirst());
+
+    assertThat(b.lock.take(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    b.lock.release(true);
+    assertThat(a.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(claims).hasSize(3);
+  }
+}

@@ -1,0 +1,112 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.server.WriterLock.Answer;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+@Tag("safety")
+class SharedUsersLockTest {
+  @TempDir Path directory;
+  private final List<ArrayUser> nodes = new ArrayList<>();
+  private EmbeddedZooKeeper server;
+  private SharedUsersLock a;
+  private SharedUsersLock b;
+
+  @BeforeEach
+  void start() throws Exception {
+    server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+    a = lock(1);
+    b = lock(2);
+  }
+
+  @AfterEach
+  void stop() {
+    nodes.forEach(ArrayUser::close);
+    server.close();
+  }
+
+  private SharedUsersLock lock(int number) throws Exception {
+    var node = new ArrayUser(server, number);
+    nodes.add(node);
+    return new SharedUsersLock(node.lockspace(), "n%d"::formatted, Env.system());
+  }
+
+  @Test
+  void clientsThatHaveGoneKeepNoLunAway() throws Exception {
+    assertThat(a.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+    a.leave();
+    b.leave();
+
+    a.keep();
+    await().atMost(GiveUp.AFTER).until(a::isKept);
+    b.keep();
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.NO);
+
+    b.release();
+    a.release();
+    await().atMost(GiveUp.AFTER).until(() -> !a.isKept());
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void allNodesKeepALunOnceTheLastWriterHasGone() throws Exception {
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+    a.keep();
+    b.keep();
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.NO);
+    b.leave();
+    assertThat(a.awaitKept()).containsExactly("n2");
+
+    b.leave();
+    await().atMost(GiveUp.AFTER).until(() -> a.isKept() && b.isKept());
+  }
+
+  @Test
+  void whoComesWhileALunIsRefusedMayWriteThen() throws Exception {
+    SharedUsersLock c = lock(3);
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+    a.keep();
+    assertThat(a.awaitKept()).containsExactly("n2");
+    var client = new FutureTask<>(() -> c.enter(GiveUp.AFTER));
+    Thread waiting = Thread.ofPlatform().start(client);
+    await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+
+    a.release();
+    assertThat(client.get()).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void aNodeThatDiesBeforeItHasMadeALunKeepsNoClientFromWriting() throws Exception {
+    a.keep();
+    await().atMost(GiveUp.AFTER).until(a::isKept);
+    nodes.getFirst().die();
+    assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
+  }
+
+  @Test
+  void whoWaitsHearsOfALunWhenTheNodeDoes() throws Exception {
+    a.keep();
+    await().atMost(GiveUp.AFTER).until(a::isKept);
+    var client = new FutureTask<>(() -> b.enter(GiveUp.AFTER));
+    Thread waiting = Thread.ofPlatform().start(client);
+    await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+
+    b.keep();
+    assertThat(client.get()).isEqualTo(Answer.NO);
+  }
+}

@@ -1,0 +1,338 @@
+package io.mirrorctl.node.daemon.control;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.array.NewArray;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.process.Node;
+import java.io.IOException;
+import java.io.RandomAccessFile;
+import java.io.UncheckedIOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.Channels;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.SplittableRandom;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import tools.jackson.databind.JsonNode;
+
+class ControlSocketTest {
+  @TempDir Path directory;
+
+  private Node node(String name) throws IOException, InterruptedException {
+    return Node.start(NodeConfig.of(name).withSocket(socket()), Env.system());
+  }
+
+  private Path socket() {
+    return directory.resolve("run").resolve("node.sock");
+  }
+
+  private List<ArraySummary> status() throws IOException, InterruptedException {
+    return new NodeClient(socket()).status();
+  }
+
+  @Test
+  void onlyItsUserMayUseTheSocket() throws IOException, InterruptedException {
+    try (var _ = node("n")) {
+      assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(socket())))
+          .isEqualTo("rw-------");
+      assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(socket().getParent())))
+          .isEqualTo("rwx------");
+    }
+    assertThat(socket()).doesNotExist();
+  }
+
+  @Test
+  void aSecondNodeOnTheSameSocketIsRefusedAndTheFirstGoesOn()
+      throws IOException, InterruptedException {
+    try (var _ = node("first")) {
+      assertThatThrownBy(() -> node("second")).hasMessageContaining("another node uses it");
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  @Test
+  void aSocketNobodyListensAtIsReplaced() throws IOException, InterruptedException {
+    Files.createDirectories(socket().getParent());
+    try (var dead = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      dead.bind(UnixDomainSocketAddress.of(socket()));
+    }
+    assertThat(socket()).exists();
+
+    try (var _ = node("n")) {
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  @Test
+  void aFileThatIsNoSocketIsLeftAlone() throws IOException {
+    Files.createDirectories(socket().getParent());
+    Files.writeString(socket(), "precious");
+
+    assertThatThrownBy(() -> node("n")).hasMessageContaining("not a socket");
+
+    assertThat(socket()).hasContent("precious");
+  }
+
+  @Test
+  void aNodeOfTheFirstReleaseThatDoesNotKnowARequestIsNamed() throws Exception {
+    Files.createDirectories(socket().getParent());
+    try (var older = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      older.bind(UnixDomainSocketAddress.of(socket()));
+      var answered =
+          CompletableFuture.supplyAsync(() -> {
+            try (SocketChannel client = older.accept()) {
+              client.read(ByteBuffer.allocate(1000));
+              return client.write(
+                  UTF_8.encode(
+                      """
+                      {"reply":"failed","message":"this is no request that a node of this release \
+                      knows: Could not resolve type id 'set-quorum-owner'","exit":2}
+                      """));
+            } catch (IOException e) {
+              throw new UncheckedIOException(e);
+            }
+          });
+
+      assertThatThrownBy(() -> new NodeClient(socket()).ask(new NodeRequest.Members()))
+          .hasMessage(
+              "the node at %s is of an older release, which cannot do this; restart it with this"
+                  + " one",
+              socket());
+      assertThat(answered).succeedsWithin(Duration.ofMinutes(1));
+    }
+  }
+
+  /** Else whoever wants to wait for the next one, as the monitor does, fails. */
+  @Test
+  void aNodeThatEndsBeforeItHasReadARequestHasEnded() throws Exception {
+    Files.createDirectories(socket().getParent());
+    try (var starting = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      starting.bind(UnixDomainSocketAddress.of(socket()));
+      var ended =
+          CompletableFuture.runAsync(() -> {
+            try (SocketChannel client = starting.accept()) {
+              client.read(ByteBuffer.allocate(1));
+            } catch (IOException e) {
+              throw new UncheckedIOException(e);
+            }
+          });
+
+      assertThatThrownBy(this::status).isInstanceOf(NodeClient.NodeEnded.class);
+      ended.join();
+    }
+  }
+
+  @Test
+  void aPlaceWhereNothingCanBeMadeIsNamed() {
+    Path nowhere = Path.of("/proc/mirrorctl/node.sock");
+
+    assertThatThrownBy(() -> ControlSocket.open(nowhere))
+        .hasMessageStartingWith("control socket " + nowhere + ": it cannot be made: ")
+        .hasMessageEndingWith("with --socket");
+  }
+
+  @Test
+  void aPathTheKernelCannotTakeIsNamed() {
+    Path path = directory.resolve("x".repeat(120));
+
+    assertThatThrownBy(() -> ControlSocket.open(path)).hasMessageContaining("shorter one");
+    assertThatThrownBy(() -> new NodeClient(path).status()).hasMessageContaining("shorter one");
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "",
+        "{}",
+        "[]",
+        "null",
+        "7",
+        "{\"do\":\"dance\"}",
+        "{\"do\":\"stop\"}",
+        "{\"do\":\"stop\",\"array\":\"../x\"}",
+        "{\"do\":\"status\",\"more\":1}",
+        "{\"do\":\"detail\",\"array\":{\"a\":[[[[[[[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]]]]]]]}}",
+        "{\"do\":\"assemble\",\"array\":\"m\",\"disks\":[null]}",
+        "{\"do\":\"assemble\",\"array\":\"m\",\"disks\":[\"relative\"]}",
+        "{\"do\":\"assemble\",\"array\":\"m\"}",
+        "{\"do\":\"wait\",\"array\":\"m\",\"until\":\"never\"}",
+        "{\"do\":\"grow\",\"array\":\"m\",\"sizeBytes\":-1}",
+        "{\"do\":\"status\"} {\"do\":\"status\"}"
+      })
+  void aRequestThatIsNoneGetsAnAnswerThatSaysSo(String line)
+      throws IOException, InterruptedException {
+    try (var _ = node("n")) {
+      String answer = say(line + "\n");
+
+      NodeReply reply = ControlJson.MAPPER.readValue(answer, NodeReply.class);
+      assertThat(reply)
+          .isInstanceOfSatisfying(
+              NodeReply.Failed.class,
+              failed -> {
+                assertThat(failed.exit()).isEqualTo(2);
+                assertThat(failed.message()).isNotBlank().doesNotContain("Exception");
+              });
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  private JsonNode answer(String request) throws IOException {
+    return ControlJson.MAPPER.readTree(say(request + "\n")).get("value");
+  }
+
+  /** They refuse keys that they do not know. */
+  @Test
+  void clientsOfTheFirstReleaseGetTheKeysThatTheyKnow() throws Exception {
+    Path disk = directory.resolve("a");
+    try (var file = new RandomAccessFile(disk.toFile(), "rw")) {
+      file.setLength(8 << 20);
+    }
+    try (Node node = node("n")) {
+      node.create(NewArray.of("vol", disk.toString()));
+
+      assertThat(answer("{\"do\":\"status\"}").get(0).propertyNames())
+          .containsExactlyInAnyOrder(
+              "name",
+              "state",
+              "readOnly",
+              "sizeBytes",
+              "raidDisks",
+              "inSync",
+              "map",
+              "slots",
+              "sync");
+      assertThat(answer("{\"do\":\"detail\",\"array\":\"vol\"}").propertyNames())
+          .containsExactlyInAnyOrder(
+              "name",
+              "setName",
+              "uuid",
+              "level",
+              "sizeBytes",
+              "state",
+              "readOnly",
+              "events",
+              "raidDisks",
+              "bitmap",
+              "members",
+              "slots",
+              "sync",
+              "notices");
+      assertThat(answer("{\"do\":\"stop\",\"array\":\"vol\"}").toString()).isEqualTo("[]");
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  @Test
+  void garbageAndSilenceHarmNobody() throws IOException, InterruptedException {
+    SplittableRandom random = new SplittableRandom(1);
+    try (var _ = node("n")) {
+      List<SocketChannel> silent = new ArrayList<>();
+      for (int i = 0; i < 50; i++) {
+        silent.add(SocketChannel.open(UnixDomainSocketAddress.of(socket())));
+        byte[] garbage = new byte[random.nextInt(1, 2000)];
+        random.nextBytes(garbage);
+        sayAndLeave(garbage);
+      }
+      assertThat(status()).isEmpty();
+      for (SocketChannel channel : silent) {
+        channel.close();
+      }
+    }
+  }
+
+  @Test
+  void aRequestWithoutEndIsCutOff() throws IOException, InterruptedException {
+    try (var _ = node("n")) {
+      String answer = say("x".repeat(ControlJson.MAX_REQUEST_BYTES));
+
+      assertThat(answer).contains("longer than");
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  @Test
+  void aMonitorThatGoesAwayIsForgotten() throws IOException, InterruptedException {
+    try (var _ = node("n")) {
+      for (int i = 0; i < 3; i++) {
+        sayAndLeave("{\"do\":\"monitor\"}\n".getBytes(UTF_8));
+      }
+      assertThat(status()).isEmpty();
+    }
+  }
+
+  @Test
+  void theDefaultPathIsTheUsersOwn() {
+    Path home = Path.of("/home/u");
+    assertThat(ControlSocket.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, home))
+        .isEqualTo(Path.of("/s"));
+    assertThat(ControlSocket.defaultPath(Map.of("XDG_RUNTIME_DIR", "/run/user/7"), false, home))
+        .isEqualTo(Path.of("/run/user/7/mirrorctl/node.sock"));
+    assertThat(ControlSocket.defaultPath(Map.of(), true, home))
+        .isEqualTo(Path.of("/run/mirrorctl/node.sock"));
+    assertThat(ControlSocket.defaultPath(Map.of(), false, home))
+        .isEqualTo(Path.of("/home/u/.mirrorctl/node.sock"));
+  }
+
+  @Test
+  void aUserWithoutAHomeIsAskedForASocket() {
+    Path unknown = Path.of("?");
+    assertThatThrownBy(() -> ControlSocket.defaultPath(Map.of(), false, unknown))
+        .extracting(Failure::of)
+        .satisfies(failure -> {
+          assertThat(failure.code()).isEqualTo(ExitCode.USAGE);
+          assertThat(failure.text()).contains("no home", "--socket");
+        });
+    assertThat(ControlSocket.defaultPath(Map.of("MIRRORCTL_SOCKET", "/s"), false, unknown))
+        .isEqualTo(Path.of("/s"));
+    assertThat(ControlSocket.defaultPath(Map.of(), true, unknown)).isAbsolute();
+  }
+
+  @Test
+  void rootFindsTheServiceFromALoginSession() throws IOException {
+    Path service = Path.of("/run/mirrorctl/node.sock");
+    Map<String, String> session = Map.of("XDG_RUNTIME_DIR", directory.toString());
+    Path own = directory.resolve("own.sock");
+    assertThat(ControlSocket.ofNode(own, session, true)).isEqualTo(service);
+    assertThat(ControlSocket.ofNode(own, session, false)).isEqualTo(own);
+    assertThat(ControlSocket.ofNode(own, Map.of("MIRRORCTL_SOCKET", own.toString()), true))
+        .isEqualTo(own);
+    try (var _ = ControlSocket.open(own)) {
+      assertThat(ControlSocket.ofNode(own, session, true)).isEqualTo(own);
+    }
+  }
+
+  private String say(String text) throws IOException {
+    try (var channel = SocketChannel.open(UnixDomainSocketAddress.of(socket()))) {
+      channel.write(ByteBuffer.wrap(text.getBytes(UTF_8)));
+      return new String(Channels.newInputStream(channel).readAllBytes(), UTF_8);
+    }
+  }
+
+  private void sayAndLeave(byte[] bytes) throws IOException {
+    try (var channel = SocketChannel.open(UnixDomainSocketAddress.of(socket()))) {
+      channel.write(ByteBuffer.wrap(bytes));
+    }
+  }
+}

@@ -1,0 +1,154 @@
+package io.mirrorctl.node.daemon.events;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.node.cluster.ClusterEvent;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Severity;
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.RecordComponent;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * {@link EventKind}, from which docs/reference/events.md is written, has all events of the code.
+ */
+class EventNamesTest {
+  private static final Instant NOW = Instant.EPOCH;
+
+  /** Keys that every event has. */
+  private static final Set<String> ALWAYS = Set.of("time", "array", "event", "severity", "message");
+
+  @Test
+  void everyEventThatTheCodeMakesIsListedWithItsKeysAndNoOther() throws Exception {
+    Map<String, Set<String>> made = new TreeMap<>();
+    for (Class<?> kind : ArrayEvent.class.getPermittedSubclasses()) {
+      add(Events.of(NOW, "m", (ArrayEvent) anyOf(kind)), made);
+    }
+    for (Object event : madeBy(ClusterEvent.class, ClusterEvent.class)) {
+      add(Events.of(NOW, (ClusterEvent) event), made);
+    }
+    for (Object event : madeBy(Events.class, NodeEvent.class)) {
+      add((NodeEvent) event, made);
+    }
+    add(NodeEvent.lost(NOW, 1), made);
+
+    Map<String, Set<String>> listed = new TreeMap<>();
+    for (EventKind kind : EventKind.values()) {
+      listed.put(kind.toString(), kind.keys());
+    }
+    assertThat(made).hasSizeGreaterThan(20).isEqualTo(listed);
+  }
+
+  @Test
+  void aNodeThatWasToldToGoIsNothingToWorryAbout() {
+    assertThat(
+            new NodeEvent(
+                    "",
+                    "",
+                    "node-down",
+                    Optional.empty(),
+                    Optional.empty(),
+                    Optional.of("n2"),
+                    ClusterEvent.LEFT)
+                .severity())
+        .isEqualTo(Severity.INFO);
+  }
+
+  /** Clients of the first release refuse keys that they do not know. */
+  @Test
+  void whatIsSentToClientsHasNoSeverity() {
+    NodeEvent event = Events.assembled(NOW, "m");
+
+    assertThat(ControlJson.MAPPER.writeValueAsString(event)).doesNotContain("severity");
+    assertThat(event.toJson()).contains("\"severity\":\"info\"");
+  }
+
+  private static void add(NodeEvent event, Map<String, Set<String>> to) {
+    JsonNode json = JsonMapper.shared().readTree(event.toJson());
+    Set<String> keys = new TreeSet<>(json.propertyNames());
+    assertThat(keys).as(event.event()).containsAll(ALWAYS);
+    keys.removeAll(ALWAYS);
+    to.put(event.event(), keys);
+  }
+
+  /** What the static methods of a class make, which have no other event or array to start from. */
+  private static List<Object> madeBy(Class<?> maker, Class<?> type) {
+    return Arrays.stream(maker.getDeclaredMethods())
+        .filter(method -> Modifier.isStatic(method.getModifiers()) && !method.isSynthetic())
+        .filter(method -> !Modifier.isPrivate(method.getModifiers()))
+        .filter(method -> method.getReturnType() == type && !method.getName().equals("of"))
+        .map(EventNamesTest::call)
+        .toList();
+  }
+
+  private static Object call(Method method) {
+    try {
+      method.setAccessible(true);
+      return method.invoke(null, anyOf(method.getParameterTypes()));
+    } catch (ReflectiveOperationException e) {
+      throw new LinkageError(method.toString(), e);
+    }
+  }
+
+  private static Object[] anyOf(Class<?>[] types) throws ReflectiveOperationException {
+    Object[] values = new Object[types.length];
+    for (int i = 0; i < types.length; i++) {
+      values[i] = anyOf(types[i]);
+    }
+    return values;
+  }
+
+  private static Object anyOf(Class<?> type) throws ReflectiveOperationException {
+    if (type == String.class) {
+      return "x";
+    }
+    if (type == Instant.class) {
+      return NOW;
+    }
+    if (type == Optional.class) {
+      return Optional.of("x");
+    }
+    if (type == SectorRange.class) {
+      return new SectorRange(0, 1);
+    }
+    if (type == UUID.class) {
+      return new UUID(1, 2);
+    }
+    if (type == boolean.class) {
+      return true;
+    }
+    if (type == int.class || type == Integer.class) {
+      return 1;
+    }
+    if (type == long.class || type == Long.class) {
+      return 1L;
+    }
+    if (type.isRecord()) {
+      Class<?>[] components =
+          Arrays.stream(type.getRecordComponents())
+              .map(RecordComponent::getType)
+              .toArray(Class<?>[]::new);
+      Constructor<?> constructor = type.getDeclaredConstructor(components);
+      constructor.setAccessible(true);
+      return constructor.newInstance(anyOf(components));
+    }
+    throw new AssertionError("this test has to know what a %s may be".formatted(type));
+  }
+}

@@ -1,0 +1,286 @@
+package io.mirrorctl.node.daemon.process;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.iscsi.ShiftedClock;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** A node that the others put out while it starts, as they do with one that stood still. */
+class InterruptedStartTest {
+  private static final int TIMES = 2;
+  private static final int PLACE = 4096;
+  private static final int BLOCK = 512;
+  private static final int OLD = 5;
+  private static final int NEW = 7;
+
+  @TempDir private Path directory;
+  private final AtomicInteger ejections = new AtomicInteger();
+
+  private static NodeConfig config(EmbeddedZooKeeper zookeeper, String name) {
+    return NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()));
+  }
+
+  private static NodeConfig config(EmbeddedZooKeeper zookeeper, String name, String arbiter) {
+    return NodeConfig.of(
+        ClusterConfig.of("c", name, zookeeper.connectString()).withArbiter(arbiter));
+  }
+
+  private static boolean isUp(Node by, String node) throws IOException {
+    return by.ask(new NodeRequest.Members()).nodes().stream()
+        .anyMatch(member -> member.name().equals(node) && member.state().equals("up"));
+  }
+
+  /** Asked now and then while the node starts. */
+  private boolean eject(Node by, String node) {
+    try {
+      if (ejections.get() < TIMES && isUp(by, node)) {
+        var _ = by.ask(new NodeRequest.Eject(node, false));
+        ejections.incrementAndGet();
+      }
+    } catch (CommandException e) {
+      // it has fallen out by itself since it was seen
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+    return false;
+  }
+
+  @Test
+  void startsAgainUntilItIsInTheClusterWithItsArrays() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 64 << 10)
+        .make("c:vol", BitmapKind.CLUSTERED, "c", 4, Env.system());
+    var vol =
+        new NodeRequest.Assemble(
+            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        Node stays = Node.start(config(zookeeper, "stays"), Env.system());
+        Node starts =
+            Node.start(
+                config(zookeeper, "starts").withArrays(vol),
+                Env.system(),
+                () -> eject(stays, "starts"))) {
+      assertThat(ejections).hasValue(TIMES);
+      assertThat(starts.ask(new NodeRequest.Members()).nodes()).hasSize(2);
+      assertThat(starts.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
+    }
+  }
+
+  private NodeRequest.Assemble array() throws IOException {
+    Path last = directory.resolve("b");
+    return array("vol", directory.resolve("a"), last, last.toString());
+  }
+
+  @Test
+  void failsWhenItIsStillPutOutAfterAMinute() throws Exception {
+    var clock = new ShiftedClock();
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        Node stays = Node.start(config(zookeeper, "stays"), Env.system())) {
+      NodeConfig starts = config(zookeeper, "starts").withArrays(array());
+      BooleanSupplier meanwhile =
+          () -> {
+            boolean mayTryAgain = ejections.get() < TIMES;
+            boolean unwanted = eject(stays, "starts");
+            if (mayTryAgain && ejections.get() == TIMES) {
+              clock.forward(Duration.ofMinutes(1));
+            }
+            return unwanted;
+          };
+      assertThatThrownBy(() -> Node.start(starts, clock.env(), meanwhile).close())
+          .isInstanceOf(IOException.class)
+          .hasMessageContainingAll("an operator asked for it", "has ended, so start it again")
+          .hasMessageNotContaining("come back");
+      assertThat(ejections).hasValue(TIMES);
+    }
+  }
+
+  /** Returns when the other node is out; false if it was not up. */
+  private static boolean accuse(Node by, String node) {
+    try {
+      if (!isUp(by, node)) {
+        return false;
+      }
+      var _ = by.ask(new NodeRequest.Unreachable(node));
+      await()
+          .atMost(GiveUp.AFTER)
+          .until(() -> by.ask(new NodeRequest.Members()).nodes().size() == 1);
+      return true;
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  @Test
+  void failsWhenAnArbitrationGoesAgainstIt() throws Exception {
+    var accused = new AtomicBoolean();
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        Node stays = Node.start(config(zookeeper, "stays", "exit 0"), Env.system())) {
+      NodeConfig starts = config(zookeeper, "starts", "exit 1").withArrays(array());
+      BooleanSupplier meanwhile =
+          () -> {
+            if (!accused.get()) {
+              accused.set(accuse(stays, "starts"));
+            }
+            return false;
+          };
+      assertThatThrownBy(() -> Node.start(starts, Env.system(), meanwhile).close())
+          .hasMessageContaining("arbitration went against this node");
+      assertThat(accused).isTrue();
+    }
+  }
+
+  private NodeRequest.Assemble array(String name, Path first, Path second, String disk)
+      throws IOException {
+    new NewFiles(List.of(first, second), 8 << 20, 64 << 10)
+        .make("c:" + name, BitmapKind.CLUSTERED, "c", 4, Env.system());
+    return new NodeRequest.Assemble(
+        name, List.of(first.toString(), disk), false, false, false, false);
+  }
+
+  private static void write(Node node, int value) throws IOException {
+    try (BlockDevice device = node.device("vol")) {
+      device.write(0, ByteBuffer.wrap(block(PLACE, value)), WriteOption.NONE);
+      device.flush();
+    }
+  }
+
+  /** The blocks of a disk that are full of this. */
+  private static long count(Path disk, int value) throws IOException {
+    byte[] all = Files.readAllBytes(disk);
+    byte[] block = block(BLOCK, value);
+    return IntStream.range(0, all.length / BLOCK)
+        .filter(i -> Arrays.equals(all, i * BLOCK, (i + 1) * BLOCK, block, 0, BLOCK))
+        .count();
+  }
+
+  private static byte[] block(int length, int value) {
+    byte[] block = new byte[length];
+    Arrays.fill(block, (byte) value);
+    return block;
+  }
+
+  private static void awaitInSync(Node node) throws IOException {
+    var _ =
+        node.ask(
+            new NodeRequest.Wait(
+                "vol", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));
+  }
+
+  /** A disk whose next write of old data waits until it is let go. */
+  private static final class HeldDisk extends ForwardingDevice {
+    private final AtomicBoolean holds = new AtomicBoolean();
+    private volatile boolean used;
+    private final CountDownLatch reached = new CountDownLatch(1);
+    private final CountDownLatch free = new CountDownLatch(1);
+
+    HeldDisk(BlockDevice disk) {
+      super(disk);
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      used |= holds.get();
+      if (from.get(from.position()) == OLD
+          && from.get(from.position() + BLOCK - 1) == OLD
+          && holds.compareAndSet(true, false)) {
+        reached.countDown();
+        Uninterruptibles.awaitUninterruptibly(free);
+      }
+      super.write(offset, from, options);
+    }
+  }
+
+  /** The node has an array in use, and copies to one of its disks, when it is put out. */
+  @Test
+  void putsRightWhatItWroteTooLateBeforeItStartedAgain() throws Exception {
+    Path copy = directory.resolve("b");
+    Path socket = directory.resolve("socket");
+    var vol = array("vol", directory.resolve("a"), copy, "nbd+unix:///b?socket=" + socket);
+    Path last = directory.resolve("d");
+    var other = array("other", directory.resolve("c"), last, last.toString());
+    var exports = new NbdExports();
+    try (var disk = new HeldDisk(FileDevice.open(copy, new DeviceAccess.Exclusive()));
+        var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
+        var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        Node stays = Node.start(config(zookeeper, "stays"), Env.system())) {
+      exports.add("b", disk, "");
+      var _ = stays.ask(vol);
+      var _ = stays.ask(new NodeRequest.Fail("vol", vol.disks().getLast()));
+      write(stays, OLD);
+      var _ =
+          stays.ask(
+              new NodeRequest.Sync(
+                  "vol", true, false, false, OptionalLong.empty(), OptionalLong.empty()));
+      var _ = stays.ask(new NodeRequest.Remove("vol", vol.disks().getLast()));
+      var _ = stays.ask(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
+      var _ = stays.ask(new NodeRequest.Stop("vol"));
+      disk.holds.set(true);
+      BooleanSupplier meanwhile =
+          () -> {
+            try {
+              if (disk.used && disk.free.getCount() > 0) {
+                Uninterruptibles.awaitUninterruptibly(disk.reached);
+                var _ = stays.ask(new NodeRequest.Eject("starts", false));
+                var _ = stays.ask(vol);
+                awaitInSync(stays);
+                write(stays, NEW);
+                disk.free.countDown();
+              }
+              return false;
+            } catch (IOException e) {
+              throw new UncheckedIOException(e);
+            }
+          };
+      try (Node starts =
+          Node.start(
+              config(zookeeper, "starts").withArrays(vol, other).withDiskTimeout(Duration.ZERO),
+              Env.system(),
+              meanwhile)) {
+        assertThat(disk.free.getCount()).as("held writes").isZero();
+        awaitInSync(starts);
+        assertThat(count(copy, NEW)).isEqualTo(count(directory.resolve("a"), NEW));
+      }
+    }
+  }
+}

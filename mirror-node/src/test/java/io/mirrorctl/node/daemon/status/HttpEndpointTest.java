@@ -1,0 +1,302 @@
+package io.mirrorctl.node.daemon.status;
+
+import static java.nio.charset.StandardCharsets.US_ASCII;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.HttpAddress;
+import io.prometheus.metrics.model.snapshots.MetricSnapshots;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.InetAddress;
+import java.net.Socket;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpRequest.BodyPublishers;
+import java.net.http.HttpResponse;
+import java.net.http.HttpResponse.BodyHandlers;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+@Timeout(GiveUp.SECONDS)
+class HttpEndpointTest {
+  private static final int PATIENCE_MILLIS = 3 * 1000 * HttpEndpoint.LIMIT_SECONDS;
+
+  private final HttpClient client = HttpClient.newHttpClient();
+  private List<String> missing = List.of();
+  private volatile String node = "n1";
+  private volatile List<LiveState.Concern> concerns = List.of();
+  private final LiveFeed feed = new LiveFeed(this::state, Env.system());
+  private HttpEndpoint endpoint;
+
+  private LiveState state() {
+    return new LiveState(
+        node, Optional.empty(), concerns, List.of(), List.of(), List.of(), List.of(), List.of());
+  }
+
+  private final class Told implements HttpEndpoint.Source {
+    @Override
+    public MetricSnapshots metrics() {
+      var families = new Families();
+      families.add(Metric.ISCSI_LUNS, 2, "a \"b\"\n\\");
+      families.add(Metric.ZOOKEEPER_OPERATIONS, 3, "read");
+      return families.all();
+    }
+
+    @Override
+    public List<String> notReady() {
+      return missing;
+    }
+
+    @Override
+    public Optional<LiveFeed> live() {
+      return Optional.of(feed);
+    }
+  }
+
+  @BeforeEach
+  void start() throws IOException {
+    endpoint = HttpEndpoint.start(HttpAddress.parse(":0"), new Told(), Env.system());
+  }
+
+  @AfterEach
+  void stop() {
+    client.close();
+    endpoint.close();
+  }
+
+  private HttpResponse<String> send(String method, String path)
+      throws IOException, InterruptedException {
+    return client.send(
+        HttpRequest.newBuilder(URI.create("http://%s%s".formatted(endpoint.address(), path)))
+            .method(method, BodyPublishers.noBody())
+            .build(),
+        BodyHandlers.ofString());
+  }
+
+  private Socket connect() throws IOException {
+    var socket = new Socket(InetAddress.getLoopbackAddress(), endpoint.address().port());
+    socket.setSoTimeout(PATIENCE_MILLIS);
+    return socket;
+  }
+
+  @Test
+  void metricsHaveTheFormThatPrometheusReads() throws Exception {
+    HttpResponse<String> answer = send("GET", "/metrics");
+
+    assertThat(answer.statusCode()).isEqualTo(200);
+    assertThat(answer.headers().firstValue("Content-Type").orElseThrow())
+        .startsWith("text/plain; version=0.0.4");
+    assertThat(answer.body())
+        .isEqualTo(
+            """
+            # HELP mirrorctl_iscsi_luns LUNs of the target.
+            # TYPE mirrorctl_iscsi_luns gauge
+            mirrorctl_iscsi_luns{target="a \\"b\\"\\n\\\\"} 2.0
+            # HELP mirrorctl_zookeeper_operations_total %s
+            # TYPE mirrorctl_zookeeper_operations_total counter
+            mirrorctl_zookeeper_operations_total{kind="read"} 3.0
+            """
+                .formatted(Metric.ZOOKEEPER_OPERATIONS.help()));
+  }
+
+  @Test
+  void readyIsFiveHundredAndThreeWithWhatIsMissing() throws Exception {
+    assertThat(send("GET", "/ready").statusCode()).isEqualTo(200);
+    missing = List.of("array m is not in use", "the lease is over");
+
+    HttpResponse<String> answer = send("GET", "/ready");
+
+    assertThat(answer.statusCode()).isEqualTo(503);
+    assertThat(answer.body()).isEqualTo("array m is not in use\nthe lease is over\n");
+    assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
+  }
+
+  @Test
+  void nothingElseIsThereAndNothingCanBeChanged() throws Exception {
+    assertThat(send("GET", "/").statusCode()).isEqualTo(404);
+    assertThat(send("GET", "/metricsx").statusCode()).isEqualTo(404);
+    assertThat(send("GET", "/metrics/x").statusCode()).isEqualTo(404);
+    HttpResponse<String> refused = send("POST", "/metrics");
+    assertThat(refused.statusCode()).isEqualTo(405);
+    assertThat(refused.headers().firstValue("Allow")).contains("GET, HEAD");
+    HttpResponse<String> head = send("HEAD", "/health");
+    assertThat(head.statusCode()).isEqualTo(200);
+    assertThat(head.body()).isEmpty();
+  }
+
+  private HttpResponse<String> browse(String accept) throws IOException, InterruptedException {
+    return client.send(
+        HttpRequest.newBuilder(URI.create("http://%s/".formatted(endpoint.address())))
+            .header("accept", accept)
+            .build(),
+        BodyHandlers.ofString());
+  }
+
+  @Test
+  void whoTakesHtmlGetsThePageAndOthersWhatTheyGotBefore() throws Exception {
+    HttpResponse<String> page = browse("text/html,application/xhtml+xml,*/*;q=0.8");
+
+    assertThat(page.statusCode()).isEqualTo(200);
+    assertThat(page.headers().firstValue("Content-Type")).contains("text/html; charset=utf-8");
+    assertThat(page.headers().firstValue("Content-Security-Policy").orElseThrow())
+        .startsWith("default-src 'none'; script-src 'sha256-")
+        .doesNotContain("unsafe");
+    assertThat(page.body().replace("http://www.w3.org/", "")).doesNotContain("://", "innerHTML");
+    assertThat(browse("*/*").statusCode()).isEqualTo(200);
+    HttpResponse<String> text = browse("text/plain");
+    assertThat(text.statusCode()).isEqualTo(404);
+    assertThat(text.body()).isEqualTo("there are /metrics, /health and /ready\n");
+  }
+
+  @Test
+  void thePageComesWithAStateInWhichNamesStayText() {
+    node = "\"><b>$1";
+    concerns =
+        List.of(
+            LiveState.Concern.of(LiveState.Level.CRITICAL, "</h1><b> has failed"),
+            LiveState.Concern.of(LiveState.Level.WARNING, "Node a&b is gone"));
+
+    Awaitility.await()
+        .untilAsserted(() ->
+            assertThat(browse("text/html").body())
+                .contains(
+                    "data-state=\"{&quot;node&quot;:&quot;\\&quot;&gt;&lt;b&gt;$1&quot;,",
+                    ">Node &quot;&gt;&lt;b&gt;$1</p>",
+                    "<h1>&lt;/h1&gt;&lt;b&gt; has failed</h1><p>Node a&amp;b is gone</p>")
+                .doesNotContain("<b>", "<h1>Connecting"));
+  }
+
+  private BufferedReader look(Socket viewer) throws IOException {
+    viewer.getOutputStream().write("GET /live HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
+    return new BufferedReader(new InputStreamReader(viewer.getInputStream(), UTF_8));
+  }
+
+  private static void readUntil(String text, BufferedReader from) throws IOException {
+    String line = from.readLine();
+    while (!line.contains(text)) {
+      line = from.readLine();
+    }
+  }
+
+  @Test
+  void whoLooksOnIsToldWhatIsNew() throws Exception {
+    try (Socket viewer = connect()) {
+      BufferedReader news = look(viewer);
+      readUntil("text/event-stream", news);
+      readUntil("data: {\"node\":\"n1\"", news);
+      node = "n2";
+      readUntil("data: {\"node\":\"n2\"", news);
+    }
+  }
+
+  @Test
+  void viewersWhoReadOrDoNotKeepNobodyOut() throws Exception {
+    List<Socket> viewers = new ArrayList<>();
+    try {
+      for (int i = 0; i < 3 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+        Socket viewer = connect();
+        viewers.add(viewer);
+        BufferedReader news = look(viewer);
+        if (i % 2 == 0) {
+          readUntil("event: now", news);
+        }
+      }
+      assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
+      assertThat(send("GET", "/metrics").statusCode()).isEqualTo(200);
+      readUntil("event: now", look(viewers.getLast()));
+    } finally {
+      for (Socket viewer : viewers) {
+        viewer.close();
+      }
+    }
+  }
+
+  @Test
+  void anAddressInUseIsNamed() {
+    assertThatThrownBy(() -> HttpEndpoint.start(endpoint.address(), new Told(), Env.system()))
+        .isInstanceOf(IOException.class)
+        .hasMessageContaining("cannot listen on %s for HTTP".formatted(endpoint.address()))
+        .hasMessageContaining("--http");
+  }
+
+  @Test
+  void whoIsSilentKeepsNobodyOut() throws Exception {
+    List<Socket> silent = new ArrayList<>();
+    try {
+      for (int i = 0; i < 5 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+        Socket socket = connect();
+        silent.add(socket);
+        if (i % 3 == 1) {
+          socket.getOutputStream().write("GET /health HTTP/1.1\r\nHost:".getBytes(US_ASCII));
+        } else if (i % 3 == 2) { // which stays when it has its answer
+          socket.getOutputStream().write("GET /health HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
+        }
+      }
+      assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
+      assertThat(silent.getFirst().getInputStream().read()).as("the oldest").isEqualTo(-1);
+    } finally {
+      for (Socket socket : silent) {
+        socket.close();
+      }
+    }
+  }
+
+  @Test
+  void manyWhoAskAtTheSameTimeAreAllAnswered() throws Exception {
+    List<Socket> asking = new ArrayList<>();
+    try {
+      for (int i = 0; i < 3 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+        Socket socket = connect();
+        asking.add(socket);
+        socket.getOutputStream().write("GET /metrics HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
+      }
+      for (Socket socket : asking) {
+        assertThat(new String(socket.getInputStream().readAllBytes(), US_ASCII))
+            .startsWith("HTTP/1.1 200 OK\r\n")
+            .endsWith("mirrorctl_zookeeper_operations_total{kind=\"read\"} 3.0\n");
+      }
+    } finally {
+      for (Socket socket : asking) {
+        socket.close();
+      }
+    }
+  }
+
+  @Test
+  void whatIsNoRequestIsToldSo() throws Exception {
+    for (String text :
+        List.of(
+            "hello\r\n\r\n",
+            "GET /health\r\n\r\n",
+            "GET /a|b HTTP/1.1\r\n\r\n",
+            "GET /health HTTP/1.1\r\nX: " + "x".repeat(20_000))) {
+      try (Socket socket = connect()) {
+        socket.getOutputStream().write(text.getBytes(US_ASCII));
+        socket.shutdownOutput();
+        assertThat(new String(socket.getInputStream().readAllBytes(), US_ASCII))
+            .startsWith("HTTP/1.1 400 Bad Request\r\n");
+      }
+    }
+  }
+
+  @Test
+  void whoDoesNotFinishItsRequestIsCutOff() throws Exception {
+    try (Socket slow = connect()) {
+      slow.getOutputStream().write("GET /health HT".getBytes(US_ASCII));
+
+      assertThat(slow.getInputStream().read()).isEqualTo(-1);
+    }
+  }
+}
