@@ -37,10 +37,12 @@ public class LunState implements Closeable {
   private static final String NOT_LEFT =
       "another node does not let go of it, as a disk does not answer there, or its death is not sure";
   private static final String OTHER_CHANGE = "another change of it has not ended";
+  private static final String OVER = "this node serves it no more";
 
   private final RecordCopy copy;
   private final CommandGate commands;
   private final LunGate gate;
+  private final boolean isAlone;
   private final Env env;
 
   /** A pure function of the record. */
@@ -54,6 +56,7 @@ public class LunState implements Closeable {
     this.copy = copy;
     this.commands = copy.commands();
     this.gate = gate;
+    this.isAlone = gate.isAlone();
     this.env = copy.env();
   }
 
@@ -127,8 +130,9 @@ public class LunState implements Closeable {
     return commands.tryEnter() ? recordOrLeave() : null;
   }
 
+  /** A head that is alone asks nothing: its medium refuses commands once the unit is closed. */
   private @Nullable LunRecord recordOrLeave() {
-    if (copy.isOver() || !gate.hasLease()) {
+    if (!isAlone && (copy.isOver() || !gate.hasLease())) {
       commands.leave();
       return null;
     }
@@ -156,7 +160,7 @@ public class LunState implements Closeable {
       }
       env.sleep(LOOK);
     }
-    throw busy(copy.isOver() ? "this node serves it no more" : "this node does not serve it now");
+    throw busy(copy.isOver() ? OVER : "this node does not serve it now");
   }
 
   /** The end of a command that was let in, by any thread: it does nothing any more. */
@@ -208,8 +212,8 @@ public class LunState implements Closeable {
     String obstacle = NOT_LEFT;
     boolean exclusive = false;
     try {
-      if (!copy.isKnown()) { // since this change began
-        throw busy(LOST);
+      if (!isServed()) { // since this change began
+        throw busy(copy.isOver() ? OVER : LOST);
       }
       while (gate.takeExclusive(deadline)) {
         exclusive = true;
@@ -265,7 +269,7 @@ public class LunState implements Closeable {
   public CompletableFuture<Void> ended(NexusSession session) {
     var why = new Change(Cause.HOLD, Optional.of(session));
     LunRecord seen = record();
-    if (gate.isAlone()) { // it only frees, so commands may stay inside, and a restart frees it too
+    if (isAlone) { // it only frees, so commands may stay inside, and a restart frees it too
       copy.free(why, session);
     } else if (!seen.without(session).equals(seen)) {
       return CompletableFuture.runAsync(

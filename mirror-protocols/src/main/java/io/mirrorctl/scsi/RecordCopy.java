@@ -149,7 +149,7 @@ public final class RecordCopy {
     }
   }
 
-  /** No command comes in any more. */
+  /** This head serves the unit no more. */
   public void end() {
     over = true;
   }

@@ -202,6 +202,18 @@ class LunStateTest {
     assertThat(file).doesNotExist();
   }
 
+  /** A SANITIZE may still count its blocks. */
+  @Test
+  void aUnitThatIsClosedWritesNoRecord() throws Exception {
+    state.close();
+    Files.delete(file);
+
+    assertThatThrownBy(this::register)
+        .isInstanceOfSatisfying(
+            Refusal.class, e -> assertThat(e.status()).isEqualTo(ScsiStatus.BUSY));
+    assertThat(file).doesNotExist();
+  }
+
   @Test
   void aDiskThatKeepsACommandStopsNeitherOthersNorTheChangeForEver() throws Exception {
     Env env = withoutWaiting();
