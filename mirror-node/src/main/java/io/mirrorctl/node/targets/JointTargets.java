@@ -157,11 +157,11 @@ public final class JointTargets implements Closeable {
    *
    * @param concernsAll whether all heads have to know of it before this returns
    */
-  String inTurn(BooleanSupplier concernsAll, TargetTurn.Change<String> change) throws IOException {
+  String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
     return turn.change(() -> {
       follow.follow();
       boolean concerns = concernsAll.getAsBoolean();
-      String done = change.make();
+      String done = change.run();
       if (concerns) {
         turn.awaitAll();
         forgetFormerLuns();

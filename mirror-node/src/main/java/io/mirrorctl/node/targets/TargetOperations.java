@@ -2,6 +2,7 @@ package io.mirrorctl.node.targets;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.scsi.LunState;
@@ -43,18 +44,17 @@ public final class TargetOperations {
    *
    * @param concernsAll whether all heads have to know of it before this returns
    */
-  private String inTurn(BooleanSupplier concernsAll, TargetTurn.Change<String> change)
-      throws IOException {
+  private String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
     Optional<JointTargets> joint = known.joint();
     return joint.isPresent()
         ? joint.get().inTurn(concernsAll, () -> locked(change))
         : locked(change);
   }
 
-  private String locked(TargetTurn.Change<String> change) throws IOException {
+  private String locked(Await.Task<String> change) throws IOException {
     changes.lock();
     try {
-      return change.make();
+      return change.run();
     } finally {
       changes.unlock();
     }
@@ -187,17 +187,16 @@ public final class TargetOperations {
                     "%s has no LUN %d; mirrorctl target list shows those it has"
                         .formatted(record.name(), wanted.lun())));
     TargetRecord now = record.without(lun);
+    TargetStore store = served.store();
     LunNumbers numbers =
-        served.store().numbers(record.name()).givenUp(lun.number(), lun.arrayUuid(), users(target));
+        store.numbers(record.name()).givenUp(lun.number(), lun.arrayUuid(), users(target));
     var _ =
         served.replace(
             target,
             now,
             () -> {
-              served
-                  .store()
-                  .putNumbers(record.name(), numbers); // first: else the number would be free
-              served.store().put(now);
+              store.putNumbers(record.name(), numbers); // first: else the number would be free
+              store.put(now);
             });
     return "%s is no LUN of %s any more".formatted(lun.array(), record.name());
   }

@@ -60,12 +60,6 @@ final class TargetTurn implements Closeable {
     void follow() throws IOException;
   }
 
-  /** A change of targets. */
-  @FunctionalInterface
-  interface Change<T> {
-    T make() throws IOException;
-  }
-
   TargetTurn(Lockspace lockspace, Follow follow, Env env) {
     this.lockspace = lockspace;
     this.follow = follow;
@@ -85,12 +79,12 @@ final class TargetTurn implements Closeable {
   }
 
   /** Makes a change while no other head makes one. */
-  <T> T change(Change<T> change) throws IOException {
+  <T> T change(Await.Task<T> change) throws IOException {
     awaitOwn();
     try {
       take(turn, LockMode.EX, LockMode.NL, "waiting for another change of targets");
       try {
-        return change.make();
+        return change.run();
       } finally {
         giveBack(turn, LockMode.NL);
       }

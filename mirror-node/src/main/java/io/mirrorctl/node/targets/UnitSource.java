@@ -47,16 +47,6 @@ record UnitSource(
       BlockDevice medium,
       Supplier<Optional<LunCard>> stranger,
       Closeable rest) {
-    /** Of an array that is no other node's. */
-    Unit(
-        LogicalUnit logical,
-        LunState state,
-        PortGroups groups,
-        BlockDevice medium,
-        Closeable rest) {
-      this(logical, state, groups, medium, Optional::empty, rest);
-    }
-
     UUID array() {
       return logical.shape().identity();
     }

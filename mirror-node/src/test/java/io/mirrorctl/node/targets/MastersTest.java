@@ -69,7 +69,10 @@ class MastersTest {
     var shape = new UnitShape(ARRAY, "disk", 512, 4096, false, false, false, false);
     state = LunState.open(new ForgetfulStore(), 1, env);
     var logical = new LogicalUnit(disk, shape, state, env);
-    units = Map.of(ARRAY, new UnitSource.Unit(logical, state, PortGroups.ONE_HEAD, disk, disk));
+    units =
+        Map.of(
+            ARRAY,
+            new UnitSource.Unit(logical, state, PortGroups.ONE_HEAD, disk, Optional::empty, disk));
     look();
     assertThat(master()).contains(1);
     assertThat(state.record().roles().preferred()).contains(1);
@@ -210,7 +213,8 @@ class MastersTest {
     var link = new CommandProxy(_ -> Optional.empty(), env);
     var groups = new HeadGroups(ARRAY, TargetMode.PROXY, head, heads, link);
     UnitSource.Unit old = units.get(ARRAY);
-    return new UnitSource.Unit(old.logical(), state, groups, old.medium(), old.rest());
+    return new UnitSource.Unit(
+        old.logical(), state, groups, old.medium(), Optional::empty, old.rest());
   }
 
   @Test

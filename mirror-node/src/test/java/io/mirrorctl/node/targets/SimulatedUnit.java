@@ -52,7 +52,8 @@ public final class SimulatedUnit {
     var groups = new HeadGroups(array, mode, group, roster::heads, link);
     var shape = new UnitShape(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
-    this.units = Map.of(array, new UnitSource.Unit(logical, state, groups, disk, () -> {}));
+    this.units =
+        Map.of(array, new UnitSource.Unit(logical, state, groups, disk, Optional::empty, () -> {}));
     target.map(0, logical);
     store.watch(() -> env.ioWhenPossible(this::meet));
     meet();
