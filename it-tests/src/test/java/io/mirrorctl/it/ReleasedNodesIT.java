@@ -2,16 +2,22 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -149,6 +155,80 @@ class ReleasedNodesIT {
       }
     }
     MemberFiles.assertEqualAndClean(disks);
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void headsOfBothReleasesKeepEachOthersReservations(boolean together) throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(SECOND);
+    Files.createDirectory(directory.resolve("state"));
+    MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));
+    var oldPortal = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
+    var newPortal = new Endpoint.Tcp("127.0.0.1", FreePorts.next());
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+      NodeProcess released = startHead(old, "n1", zookeeper, oldPortal);
+      NodeProcess present = startHead(null, "n2", zookeeper, newPortal);
+      String target = PlainInitiator.TARGET;
+      Optional<TargetMode> mode = Optional.of(TargetMode.ACTIVE_STANDBY).filter(_ -> together);
+      for (TargetChange change :
+          List.of(
+              new TargetChange.Create(target, mode),
+              new TargetChange.Map(target, "m"),
+              new TargetChange.Allow(target, TargetChange.ANY))) {
+        var _ = ClusterNodes.ask(released, new NodeRequest.ChangeTarget(change));
+      }
+      try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {
+        owner.reserve(7);
+        owner.write(0, 'x');
+        if (together) { // each head gives way to a change of the other one
+          register(newPortal, 8);
+          assertThat(owner.keys()).containsExactlyInAnyOrder(7L, 8L);
+        }
+      }
+
+      released.kill();
+      awaitBlock(newPortal, 'x');
+      if (!together) {
+        register(newPortal, 8);
+      }
+      released = startHead(old, "n1", zookeeper, oldPortal);
+      assertThat(present.terminate()).as(present.log()).isZero();
+
+      awaitBlock(oldPortal, 'x');
+      try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {
+        assertThat(owner.keys()).containsExactlyInAnyOrder(7L, 8L);
+        assertThat(owner.holder()).containsExactly(7L);
+      }
+      assertThat(released.terminate()).as(released.log()).isZero();
+    }
+  }
+
+  private NodeProcess startHead(
+      ReleasedProgram program, String name, EmbeddedZooKeeper zookeeper, Endpoint portal) {
+    Object[] options = {
+      "--cluster", "c", "--zookeeper", zookeeper.connectString(),
+      "--session-timeout", "9s", "--assemble", MemberFiles.assemble("m", disks),
+      "--iscsi", portal
+    };
+    return start(program, name, options);
+  }
+
+  /** Registers a second initiator port, which sees the first one's reservation. */
+  private static void register(Endpoint portal, long key) throws IOException {
+    try (PlainInitiator other = PlainInitiator.login(portal, 2)) {
+      assertThat(other.holder()).containsExactly(7L);
+      other.register(key);
+    }
+  }
+
+  private static void awaitBlock(Endpoint portal, int content) {
+    ClusterNodes.soon(
+        "the LUN at " + portal,
+        () -> {
+          try (PlainInitiator reader = PlainInitiator.login(portal, 3)) {
+            return reader.read(0) == content;
+          }
+        });
   }
 
   @Test

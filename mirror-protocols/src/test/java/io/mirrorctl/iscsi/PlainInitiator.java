@@ -126,8 +126,12 @@ public final class PlainInitiator implements Closeable {
 
   /** Registers a key, and reserves the disk for those who have. */
   public void reserve(long key) throws IOException {
-    check(ask(() -> out(REGISTER, 0, key)));
+    register(key);
     check(ask(() -> out(RESERVE, key, 0)));
+  }
+
+  public void register(long key) throws IOException {
+    check(ask(() -> out(REGISTER, 0, key)));
   }
 
   private Sent out(int action, long key, long newKey) {
