@@ -18,7 +18,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.LongAdder;
-import java.util.function.Supplier;
 
 /**
  * What happens to a client's request. A write takes its place among overlapping ones, has its bits
@@ -41,7 +40,7 @@ final class ArrayData {
   private final ReadRepair repair;
   private final ChecksumRequests checksums;
   private final ReaderChoice readers;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final LargestSector unit;
   private final CountedWrite.Account account;
   private final LongAdder requests = new LongAdder();
@@ -61,7 +60,8 @@ final class ArrayData {
     this.readers = new ReaderChoice(parts);
     this.bitmap = parts.bitmap();
     this.unit = parts.unit();
-    this.account = new CountedWrite.Account(new AtomicLong(), parts.copyDue(), parts.events());
+    this.account =
+        new CountedWrite.Account(new AtomicLong(), parts.syncGate()::wake, parts.events());
   }
 
   /** What clients have of the array. */
@@ -247,7 +247,7 @@ final class ArrayData {
    * the logs on disk stay as they are: readers and the resync go by them.
    */
   private void recordMended() throws IOException {
-    if (members.isAnyMended() && bitmap.get().neededChunks() == 0) {
+    if (members.current().isAnyMended() && bitmap.neededChunks() == 0) {
       members.recordMended();
     }
   }
@@ -361,7 +361,7 @@ final class ArrayData {
   void flush() throws IOException {
     checkNotInterrupted();
     writes.flush();
-    bitmap.get().flushed();
+    bitmap.flushed();
     recordMended();
   }
 
@@ -416,7 +416,7 @@ final class ArrayData {
   private void change(
       SectorRange range, MemberWrite.Durable durable, Runnable note, Legs.LegOperation operation)
       throws IOException {
-    CountedWrite write = CountedWrite.start(range, note, bitmap.get(), account);
+    CountedWrite write = CountedWrite.start(range, note, bitmap, account);
     try {
       ClientLease.check();
       writes.write(write.range(), durable, () -> write.end(false), operation).toAcknowledge();
@@ -445,7 +445,7 @@ final class ArrayData {
               new CountedWrite(
                   insideArray(offset, length, sizeBytes()),
                   checksums.writing(offset, from),
-                  bitmap.get(),
+                  bitmap,
                   account));
     } catch (DeviceException e) {
       return Optional.empty(); // an ordinary write says the same

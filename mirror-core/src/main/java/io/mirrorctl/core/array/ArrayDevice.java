@@ -35,24 +35,18 @@ final class ArrayDevice implements BlockDevice {
 
   /**
    * @param cutOff what readers see in place of what is there
-   * @param minimum bytes that every request is a multiple of
    */
-  ArrayDevice(
-      String name,
-      ArrayParts parts,
-      ArrayData data,
-      AtomicWrites atomic,
-      List<CutOffWrite> cutOff,
-      int minimum) {
-    this.name = name;
+  ArrayDevice(ArrayParts parts, ArrayData data, AtomicWrites atomic, List<CutOffWrite> cutOff) {
+    int unit = parts.unit().bytes();
+    int minimum = Math.max(parts.logicalBlockSize(), parts.isShared() ? unit : 1);
+    this.name = parts.name();
     this.data = data;
     this.atomic = atomic;
     this.cutOff = List.copyOf(cutOff);
     this.requests = new AlignedRequests(parts, data);
     this.started = new StartedRequests(parts, data);
-    this.sizes =
-        new BlockSizes(minimum, Math.max(parts.unit().bytes(), PREFERRED_BYTES), MAX_REQUEST_BYTES);
-    this.readOnly = parts.options().readOnly();
+    this.sizes = new BlockSizes(minimum, Math.max(unit, PREFERRED_BYTES), MAX_REQUEST_BYTES);
+    this.readOnly = parts.isReadOnly();
   }
 
   @Override

@@ -18,7 +18,6 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
@@ -30,18 +29,14 @@ import java.util.concurrent.locks.ReentrantLock;
 public final class ArrayNote {
   private static final System.Logger LOG = System.getLogger(ArrayNote.class.getName());
 
-  private final MirrorArray array;
   private final ArrayParts parts;
-  private final UUID uuid;
   private final ReentrantLock writing = new ReentrantLock();
 
   /** Whether anybody on this node has asked for it: else no disk is looked at. */
   private volatile boolean used;
 
-  ArrayNote(MirrorArray array, ArrayParts parts, UUID uuid) {
-    this.array = array;
+  ArrayNote(ArrayParts parts) {
     this.parts = parts;
-    this.uuid = uuid;
   }
 
   /**
@@ -54,7 +49,7 @@ public final class ArrayNote {
   public Optional<Note> read() throws IOException {
     used = true;
     Newest newest = newest();
-    if (newest.isAnyBehind() && !parts.options().readOnly()) {
+    if (newest.isAnyBehind() && !parts.isReadOnly()) {
       parts.env().ioWhenPossible(this::repeat);
     }
     return newest.note();
@@ -69,12 +64,12 @@ public final class ArrayNote {
 
   private Newest newest() throws IOException {
     List<Optional<Note>> all = new ArrayList<>();
-    IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + array.name());
+    IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + parts.name());
     for (Leg leg : parts.members().current().inSync()) {
       try {
         Optional<NoteArea> area = area(leg.member());
         if (area.isPresent()) {
-          all.add(area.get().read(leg.member().device(), uuid));
+          all.add(area.get().read(leg.member().device(), parts.uuid()));
         } else {
           failure = null;
         }
@@ -122,10 +117,10 @@ public final class ArrayNote {
             MemberWrite.Durable.ITSELF,
             () -> {},
             leg -> {
-              array.look(leg, ExpectedDisks.Look.BRIEF); // it may be the first write after a rest
+              parts.expected().check(leg);
               Optional<NoteArea> area = area(leg.member());
               if (area.isPresent()) {
-                area.get().write(leg.member().device(), uuid, note);
+                area.get().write(leg.member().device(), parts.uuid(), note);
               }
             })
         .toAcknowledge();
@@ -135,7 +130,7 @@ public final class ArrayNote {
   void happened(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
-    if (used && isNewDisk && !parts.options().readOnly()) {
+    if (used && isNewDisk && !parts.isReadOnly()) {
       parts.env().ioWhenPossible(this::repeat);
     }
   }
@@ -151,7 +146,7 @@ public final class ArrayNote {
       LOG.log(
           Level.WARNING,
           "{0}: a new disk lacks the array''s note: {1}",
-          array.name(),
+          parts.name(),
           e.getMessage());
     } finally {
       writing.unlock();
@@ -164,11 +159,10 @@ public final class ArrayNote {
     if (!ClaimArea.fits(member.device())) {
       return Optional.empty();
     }
-    if (array.kind() == BitmapKind.NONE) {
+    if (parts.kind() == BitmapKind.NONE) {
       return NoteArea.of(own, List.of());
     }
-    BitmapArea bitmap =
-        SlotStorage.area(own, array.bitmap().geometry(), array.bitmap().header().slots());
+    BitmapArea bitmap = parts.slotArea(own);
     ImmutableList.Builder<SectorRange> used = ImmutableList.builder();
     used.add(bitmap.range());
     ClaimArea.of(own, bitmap).ifPresent(claims -> used.add(claims.range()));

@@ -25,11 +25,10 @@ public final class ArrayRedo {
   /** Of one write: 256 blocks of 4096 bytes. */
   static final int MOST_BYTES = 1 << 20;
 
-  private final MirrorArray array;
+  private final ArrayParts parts;
   private final ArrayData data;
   private final RangeLock ranges;
   private final AlignedBuffers buffers;
-  private final Superblocks superblocks;
   private final ClusterPort cluster;
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
@@ -37,15 +36,13 @@ public final class ArrayRedo {
   /** Whether what is written there counts. */
   private volatile boolean usable;
 
-  ArrayRedo(
-      MirrorArray array, ArrayParts parts, ArrayData data, Superblocks superblocks, UUID uuid) {
-    this.array = array;
+  ArrayRedo(ArrayParts parts, ArrayData data) {
+    this.parts = parts;
     this.data = data;
     this.ranges = parts.ranges();
     this.buffers = parts.buffers();
-    this.superblocks = superblocks;
     this.cluster = parts.cluster();
-    this.uuid = uuid;
+    this.uuid = parts.uuid();
   }
 
   /** Where atomic writes are kept; empty if there are none. */
@@ -104,7 +101,7 @@ public final class ArrayRedo {
 
   /** One for each node that can have the array in use. */
   int placesNeeded() {
-    return array.kind() == BitmapKind.CLUSTERED ? array.bitmap().header().nodes() : 1;
+    return parts.kind() == BitmapKind.CLUSTERED ? parts.bitmap().header().nodes() : 1;
   }
 
   /**
@@ -117,8 +114,8 @@ public final class ArrayRedo {
     if (value) {
       cluster.redo(ClusterPort.RedoUse.KEPT);
     }
-    superblocks.keepsRedo(value);
-    array.change(set -> set);
+    parts.superblocks().keepsRedo(value);
+    parts.members().change(set -> set);
     if (value) {
       use();
     } else {
@@ -146,7 +143,7 @@ public final class ArrayRedo {
       try {
         fillWithZeroes(area.orElseThrow());
       } catch (IOException e) {
-        LOG.log(Level.INFO, "{0}: old atomic writes stay: {1}", array.name(), e.getMessage());
+        LOG.log(Level.INFO, "{0}: old atomic writes stay: {1}", parts.name(), e.getMessage());
       }
     }
   }
@@ -175,7 +172,7 @@ public final class ArrayRedo {
   }
 
   void create(boolean force, int mostBytes) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     if (usable) {
       return;
     }
@@ -284,7 +281,7 @@ public final class ArrayRedo {
    * @throws IOException if other nodes have the array in use; nothing has changed then
    */
   public void erase() throws IOException {
-    if (area.isEmpty() || array.isReadOnly()) {
+    if (area.isEmpty() || parts.isReadOnly()) {
       return;
     }
     RedoArea gone = area.get();

@@ -1,7 +1,6 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.time.Instant;
@@ -15,63 +14,57 @@ import java.util.Optional;
  * and this node's slot has the bits of all slots that it answers for.
  */
 final class ArrayStart {
-  private final MirrorArray array;
+  private final ArrayParts parts;
   private final MemberChanges members;
-  private final MemberWrites writes;
   private final ClusterPort cluster;
-  private final ArrayOptions options;
   private final Superblocks superblocks;
   private final Assembly assembly;
-  private final Env env;
 
-  ArrayStart(MirrorArray array, ArrayParts parts, Superblocks superblocks, Assembly assembly) {
-    this.array = array;
+  ArrayStart(ArrayParts parts, Assembly assembly) {
+    this.parts = parts;
     this.members = parts.members();
-    this.writes = parts.writes();
     this.cluster = parts.cluster();
-    this.options = parts.options();
-    this.superblocks = superblocks;
+    this.superblocks = parts.superblocks();
     this.assembly = assembly;
-    this.env = parts.env();
   }
 
   void run() throws IOException {
-    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, env.wallClock().instant());
-    if (array.kind() != BitmapKind.NONE) {
-      array.bitmap().follow(assembly.lastTrace(cluster.slot()), leastTrace);
+    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, parts.env().wallClock().instant());
+    if (parts.kind() != BitmapKind.NONE) {
+      parts.bitmap().follow(assembly.lastTrace(cluster.slot()), leastTrace);
     }
     boolean saysWritten = assembly.plan().freshest().resyncOffset() == 0;
     superblocks.resyncOffset(0);
     if (assembly.isAnyOlder()) {
       recordFilling();
     }
-    if (options.force()) { // only now: it shows which disks have to be filled
+    if (parts.options().force()) { // only now: it shows which disks have to be filled
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
       }
     }
     if (cluster.otherSlots().isEmpty() || !saysWritten) {
       members.change(set -> set);
-      array.stop().leaveTraceWithoutBitmap();
+      leaveTraceWithoutBitmap(parts);
     }
     Optional<LateEffects> late = cluster.late();
     if (late.filter(LateEffects::metadata).isPresent()) {
       long events = members.current().events(); // no slot shows for sure what was cleared below
-      array
+      parts
           .bitmap()
           .updateHeader(header ->
               header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
     }
-    array.bitmap().rewriteAll();
+    parts.bitmap().rewriteAll();
     if (late.isPresent()) {
       markLate(late.get());
     }
     if (assembly.isBitmapLost()) {
-      array.bitmap().updateHeader(header -> header.toBuilder().state(0).build());
+      parts.bitmap().updateHeader(header -> header.toBuilder().state(0).build());
     }
-    assembly.clearAdoptedSlots(writes, cluster.slot(), leastTrace);
+    assembly.clearAdoptedSlots(parts.writes(), cluster.slot(), leastTrace);
     if (!cluster.isShared()) {
-      array.storage().ownAllSlots();
+      parts.storage().ownAllSlots();
     }
   }
 
@@ -82,7 +75,7 @@ final class ArrayStart {
   private void recordFilling() throws IOException {
     MemberSet set = members.current();
     // an internal bitmap counts only if it has the events of the superblocks, and is written later
-    boolean rises = set.isDegraded() && array.kind() == BitmapKind.CLUSTERED;
+    boolean rises = set.isDegraded() && parts.kind() == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
     List<Legs.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
     failures.addAll(superblocks.write(set, told, false));
@@ -103,7 +96,17 @@ final class ArrayStart {
             ? List.of(new SectorRange(0, members.current().sizeSectors()))
             : late.data().values().asList();
     for (SectorRange range : needed) {
-      array.bitmap().markNeeded(range);
+      parts.bitmap().markNeeded(range);
+    }
+  }
+
+  /**
+   * A crash costs a member one rise of events at most. So where no slot has a trace they rise twice
+   * when the array starts and stops, and a member that has neither is known to be stale.
+   */
+  static void leaveTraceWithoutBitmap(ArrayParts parts) throws IOException {
+    if (parts.kind() == BitmapKind.NONE) {
+      parts.members().change(set -> set);
     }
   }
 }

@@ -13,7 +13,9 @@ import java.util.OptionalLong;
  * that was asked for.
  */
 final class ArrayStop {
-  private final MirrorArray array;
+  private final ArrayParts parts;
+  private final ArrayRedo redo;
+  private final Checksums checksums;
   private final MemberChanges members;
   private final MemberWrites writes;
   private final ClusterPort cluster;
@@ -22,29 +24,26 @@ final class ArrayStop {
   private volatile Optional<BitmapChange> change = Optional.empty();
   private volatile OptionalInt logicalBlockSize = OptionalInt.empty();
 
-  ArrayStop(MirrorArray array, ArrayParts parts, ArrayData data, Superblocks superblocks) {
-    this.array = array;
+  ArrayStop(ArrayParts parts, ArrayData data, ArrayRedo redo, Checksums checksums) {
+    this.parts = parts;
+    this.redo = redo;
+    this.checksums = checksums;
     this.members = parts.members();
     this.writes = parts.writes();
     this.cluster = parts.cluster();
     this.data = data;
-    this.superblocks = superblocks;
+    this.superblocks = parts.superblocks();
   }
 
-  /** With the last change the array gets this array.bitmap(). */
+  /** With the last change the array gets this bitmap. */
   void changeBitmap(NextBitmap next) throws IOException {
-    if (array.kind() != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
+    if (parts.kind() != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
       throw ArrayException.failed("the bitmap it has goes first");
     }
     change = Optional.of(planBitmap(next));
   }
 
-  /** What the members get with the last change, if that was asked for. */
-  Optional<BitmapChange> bitmapChange() {
-    return change;
-  }
-
-  /** Throws if the array could not have this array.bitmap(). */
+  /** Throws if the array could not have this bitmap. */
   void checkBitmap(NextBitmap next) throws IOException {
     BitmapChange _ = planBitmap(next);
   }
@@ -57,7 +56,7 @@ final class ArrayStop {
 
   /** Throws if the array could not have blocks of this size. */
   void checkLogicalBlockSize(int bytes) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     for (Leg leg : members.current().legs()) {
       if (!leg.isFaulty()) {
         ArrayCreation.checkLogicalBlockSize(leg.member().device(), bytes);
@@ -66,15 +65,15 @@ final class ArrayStop {
   }
 
   private BitmapChange planBitmap(NextBitmap next) throws IOException {
-    array.checkWritable();
-    array.checksums().checkNone();
+    parts.checkWritable();
+    checksums.checkNone();
     MemberSet set = members.current();
-    if (array.bitmap().neededChunks() > 0 || set.legs().stream().anyMatch(Leg::isRecovering)) {
+    if (parts.bitmap().neededChunks() > 0 || set.legs().stream().anyMatch(Leg::isRecovering)) {
       throw ArrayException.failed(
           "data is being copied between its members; wait until it is done");
     }
     if (next.kind() == BitmapKind.CLUSTERED) {
-      array.redo().checkNone(); // each slot needs a place there
+      redo.checkNone(); // each slot needs a place there
     }
     return BitmapChange.plan(next, set);
   }
@@ -83,32 +82,22 @@ final class ArrayStop {
   void run() throws IOException {
     members.vacant().end();
     data.refuseWrites();
-    array.redo().tidy();
-    array.checksums().work().stop();
+    redo.tidy();
+    checksums.work().stop();
     writes.flushReceivers();
     members.awaitSettled();
-    array.bitmap().flushClean();
+    parts.bitmap().flushClean();
     if (cluster.isShared()) {
       members.change(this::asLastLeft, () -> !cluster.otherSlots().isEmpty());
     } else {
-      leaveTraceWithoutBitmap();
+      ArrayStart.leaveTraceWithoutBitmap(parts);
       members.change(this::asLast);
-    }
-  }
-
-  /**
-   * A crash costs a member one rise of events at most. So where no slot has a trace they rise twice
-   * when the array starts and stops, and a member that has neither is known to be stale.
-   */
-  void leaveTraceWithoutBitmap() throws IOException {
-    if (array.kind() == BitmapKind.NONE) {
-      members.change(set -> set);
     }
   }
 
   private MemberSet asLast(MemberSet set) {
     superblocks.resyncOffset(offsetAtStop());
-    change.ifPresent(to -> superblocks.kind(to.kind()));
+    change.ifPresent(superblocks::changeBitmap);
     logicalBlockSize.ifPresent(superblocks::logicalBlockSize);
     return set;
   }
@@ -127,17 +116,17 @@ final class ArrayStop {
     if (writes.isDoubtful()) {
       return 0;
     }
-    OptionalLong needed = array.bitmap().nextNeeded(0);
-    return switch (array.kind()) {
+    OptionalLong needed = parts.bitmap().nextNeeded(0);
+    return switch (parts.kind()) {
       case CLUSTERED ->
-          array.bitmap().dirtyChunks() == 0 && members.current().isComplete()
+          parts.bitmap().dirtyChunks() == 0 && members.current().isComplete()
               ? Superblock.MAX_SECTOR
               : 0;
       case INTERNAL -> needed.isEmpty() ? Superblock.MAX_SECTOR : 0;
       case NONE ->
           needed.isEmpty()
               ? Superblock.MAX_SECTOR
-              : array.bitmap().geometry().chunkRange(needed.getAsLong()).start();
+              : parts.bitmap().geometry().chunkRange(needed.getAsLong()).start();
     };
   }
 }

@@ -1,7 +1,6 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -13,8 +12,8 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongSupplier;
 
 /**
  * The time in which this node has an array in use. A clustered array is claimed first, before
@@ -25,17 +24,16 @@ import java.util.concurrent.locks.ReentrantLock;
 final class ArrayUse {
   private static final System.Logger LOG = System.getLogger(ArrayUse.class.getName());
 
-  private final MirrorArray array;
+  private final Checksums checksums;
+  private final ArrayStop stop;
   private final ArrayParts parts;
   private final MemberChanges members;
   private final ClusterPort cluster;
   private final ArrayOptions options;
-  private final Superblocks superblocks;
-  private final ProposedChange proposed;
   private final RedoReplay replay;
-  private final UUID uuid;
   private final BitmapDaemon daemon;
-  private final TroubledMembers troubled;
+  private final SilentDisks silent;
+  private final LongSupplier clientRequests;
   private long requests;
 
   /** Whether clients made requests between the last two looks. */
@@ -49,31 +47,31 @@ final class ArrayUse {
   private volatile boolean isOverruled;
 
   ArrayUse(
-      MirrorArray array,
       ArrayParts parts,
-      Superblocks superblocks,
-      ProposedChange proposed,
+      Assembly assembly,
+      Checksums checksums,
       RedoReplay replay,
-      Assembly assembly) {
-    this.array = array;
+      ArrayStop stop,
+      SilentDisks silent,
+      LongSupplier clientRequests) {
     this.parts = parts;
     this.members = parts.members();
     this.cluster = parts.cluster();
     this.options = parts.options();
-    this.superblocks = superblocks;
-    this.proposed = proposed;
+    this.checksums = checksums;
     this.replay = replay;
-    this.uuid = assembly.identity().uuid();
+    this.stop = stop;
+    this.silent = silent;
+    this.clientRequests = clientRequests;
     this.notices = new Notices(assembly.notices(), assembly.members());
-    this.troubled = new TroubledMembers(members, array.watch(), parts.env().ticker());
     this.daemon =
         new BitmapDaemon(
-            this::look, parts.bitmap(), () -> array.checksums().work().tick(isBusy), parts.env());
+            this::look, parts.bitmap(), () -> checksums.work().tick(isBusy), parts.env());
     this.claims = claims(parts.env());
   }
 
   private Optional<OwnershipClaims> claims(Env env) {
-    if (array.kind() != BitmapKind.CLUSTERED || options.readOnly()) {
+    if (parts.kind() != BitmapKind.CLUSTERED || options.readOnly()) {
       return Optional.empty();
     }
     Optional<ClusterPort.Claimant> claimant =
@@ -84,24 +82,22 @@ final class ArrayUse {
         new OwnershipClaims(
             () -> members.current().legs(),
             this::claimArea,
-            uuid,
+            parts.uuid(),
             cluster.slot(),
             of,
-            leg -> array.look(leg, ExpectedDisks.Look.CLOSE),
+            leg -> parts.expected().check(leg, ExpectedDisks.Look.CLOSE),
             env));
   }
 
   private Optional<ClaimArea> claimArea(Member member) {
     Superblock own = member.superblock();
-    WriteIntentBitmap bitmap = array.bitmap();
-    int slots = bitmap.header().slots();
-    return ClaimArea.of(own, SlotStorage.area(own, bitmap.geometry(), slots));
+    return ClaimArea.of(own, parts.slotArea(own));
   }
 
   /** Only for an array that no cluster halts. */
   private void halt(String reason) {
-    array.control().halt(reason);
-    array.happened(new ArrayEvent.Overruled(reason));
+    parts.halt(reason);
+    parts.happened(new ArrayEvent.Overruled(reason));
   }
 
   /** The same, as another owner has changed its members; the claims show which owner. */
@@ -123,8 +119,8 @@ final class ArrayUse {
 
   /** What clients do not use is left to rest, unless it is known to be gone. */
   private void look() {
-    troubled.look();
-    long now = array.clientRequests();
+    silent.look();
+    long now = clientRequests.getAsLong();
     isBusy = now != requests;
     if (!isBusy) {
       return;
@@ -133,7 +129,7 @@ final class ArrayUse {
     var how = cluster.isShared() ? ExpectedDisks.Look.PATIENT : ExpectedDisks.Look.BRIEF;
     for (Leg leg : members.current().receiving()) {
       try {
-        array.look(leg, how);
+        parts.expected().check(leg, how);
       } catch (DeviceException e) {
         LOG.log(Level.DEBUG, "{0} is failed: {1}", leg.member(), e.getMessage());
       }
@@ -148,7 +144,7 @@ final class ArrayUse {
   void begin(Assembly assembly) throws IOException {
     boolean count = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
-      var _ = array.checksums().begin(array.checksums().find(count), count);
+      var _ = checksums.begin(checksums.find(count), count);
       finishAtomicWrites(assembly);
       return;
     }
@@ -158,9 +154,9 @@ final class ArrayUse {
     boolean begun = false;
     try {
       claims.ifPresent(OwnershipClaims::begin); // a disk that hangs can hold up the rest
-      Optional<ChecksumCodec.Label> label = array.checksums().find(count);
-      new ArrayStart(array, parts, superblocks, assembly).run();
-      notices = notices.and(array.checksums().begin(label, count));
+      Optional<ChecksumCodec.Label> label = checksums.find(count);
+      new ArrayStart(parts, assembly).run();
+      notices = notices.and(checksums.begin(label, count));
       finishAtomicWrites(assembly);
       daemon.start();
       begun = true;
@@ -175,7 +171,8 @@ final class ArrayUse {
   private void claim(OwnershipClaims own) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
-      new OthersDisks(this::claimArea, uuid, cluster, cluster.claimant().orElseThrow(), parts.env())
+      new OthersDisks(
+              this::claimArea, parts.uuid(), cluster, cluster.claimant().orElseThrow(), parts.env())
           .check(members.current().legs());
     }
     List<String> told = own.take(alone, options.force());
@@ -212,11 +209,11 @@ final class ArrayUse {
       ended = true;
       boolean interrupted = Thread.interrupted();
       daemon.close();
-      proposed.release(); // no client is left, and what follows waits for all writes
+      parts.proposed().release(); // no client is left, and what follows waits for all writes
       try {
         boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
         if (!options.readOnly() && isOurs) {
-          array.stop().run();
+          stop.run();
           keptAll = !parts.writes().isDoubtful() && !parts.writes().hasLost();
         }
       } finally {
@@ -236,9 +233,9 @@ final class ArrayUse {
   private void leave() throws IOException {
     try {
       parts.gate().close();
-      proposed.close();
+      parts.proposed().close();
       claims.ifPresent(OwnershipClaims::release);
-      array.happened(new ArrayEvent.Stopped());
+      parts.happened(new ArrayEvent.Stopped());
     } finally {
       closeDevices();
     }
@@ -255,7 +252,7 @@ final class ArrayUse {
     }
     if (first != null) {
       throw new DeviceException(
-          IoFailure.OTHER, "closing " + array.name() + ": " + first.getMessage(), first);
+          IoFailure.OTHER, "closing " + parts.name() + ": " + first.getMessage(), first);
     }
   }
 

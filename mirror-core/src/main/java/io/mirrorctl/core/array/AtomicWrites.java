@@ -32,16 +32,16 @@ final class AtomicWrites {
   private static final ClientLease BEGUN = new ClientLease(() -> true);
 
   private final ArrayRedo redo;
-  private final MirrorArray array;
+  private final ArrayParts parts;
   private final ArrayData data;
   private final RangeLock ranges;
   private final AlignedBuffers buffers;
   private final int own;
   private final Env env;
 
-  AtomicWrites(ArrayRedo redo, MirrorArray array, ArrayParts parts, ArrayData data) {
+  AtomicWrites(ArrayRedo redo, ArrayParts parts, ArrayData data) {
     this.redo = redo;
-    this.array = array;
+    this.parts = parts;
     this.data = data;
     this.ranges = parts.ranges();
     this.buffers = parts.buffers();
@@ -76,7 +76,7 @@ final class AtomicWrites {
       throw new DeviceException(
           IoFailure.INVALID,
           "%s: an atomic write of %d bytes; at most %d are served"
-              .formatted(array.name(), length, area.mostBytes()));
+              .formatted(parts.name(), length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
     try (var _ = ranges.acquire(data.checksums().toHold(start, span), place.range())) {
@@ -119,7 +119,7 @@ final class AtomicWrites {
 
   private DeviceException missing() {
     return new DeviceException(
-        IoFailure.NOT_SUPPORTED, array.name() + " has no place for atomic writes");
+        IoFailure.NOT_SUPPORTED, parts.name() + " has no place for atomic writes");
   }
 
   /**
@@ -179,13 +179,13 @@ final class AtomicWrites {
     try {
       uninterruptibly(place::clear);
     } catch (IOException e) {
-      if (array.isShared()) {
+      if (parts.isShared()) {
         halt("an atomic write has ended, and no disk takes note of that", e);
       }
       LOG.log(
           Level.WARNING,
           "{0}: no atomic writes until its LUN is unmapped and mapped again: {1}",
-          array.name(),
+          parts.name(),
           e.getMessage());
       try {
         uninterruptibly(() -> redo.keep(false));
@@ -198,7 +198,7 @@ final class AtomicWrites {
   private void halt(String reason, IOException cause) throws IOException {
     redo.leave();
     String text = "%s: %s".formatted(reason, cause.getMessage());
-    array.control().halt(text + "; stop the array and assemble it again");
-    throw array.isShared() ? new UnfinishedWriteException(text, cause) : cause;
+    parts.halt(text + "; stop the array and assemble it again");
+    throw parts.isShared() ? new UnfinishedWriteException(text, cause) : cause;
   }
 }

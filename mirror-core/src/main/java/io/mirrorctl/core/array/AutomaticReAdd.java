@@ -26,14 +26,14 @@ final class AutomaticReAdd {
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
   private final Member member;
-  private final MirrorArray array;
+  private final Members disks;
   private final ArrayParts parts;
   private final Env env;
   private final long begunNanos;
 
-  AutomaticReAdd(Member member, MirrorArray array, ArrayParts parts) {
+  AutomaticReAdd(Member member, Members disks, ArrayParts parts) {
     this.member = member;
-    this.array = array;
+    this.disks = disks;
     this.parts = parts;
     this.env = parts.env();
     this.begunNanos = env.ticker().read();
@@ -57,7 +57,7 @@ final class AutomaticReAdd {
 
   /** Whether the array ends here, or somebody else has dealt with the member. */
   private boolean isObsolete(MemberState failed) {
-    return array.watch().isClosing()
+    return parts.watch().isClosing()
         || parts.gate().isClosed()
         || !state().equals(Optional.of(failed));
   }
@@ -67,7 +67,7 @@ final class AutomaticReAdd {
       return;
     }
     try {
-      array.members().reAdd(member.disk(), () -> isObsolete(failed));
+      disks.reAdd(member.disk(), () -> isObsolete(failed));
     } catch (IOException e) {
       if (env.ticker().read() - begunNanos >= LIMIT.toNanos()) {
         giveUp(e);

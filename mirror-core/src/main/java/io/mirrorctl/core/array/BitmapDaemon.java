@@ -7,7 +7,6 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Supplier;
 
 /**
  * Looks at the disks, sweeps the bitmap and stores checksums every daemon_sleep seconds, until
@@ -17,15 +16,14 @@ final class BitmapDaemon implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
 
   private final Runnable look;
-  private final Supplier<WriteIntentBitmap> bitmap;
-  private final ClusterPort.Work checksums;
+  private final WriteIntentBitmap bitmap;
+  private final IoTask checksums;
   private final Env env;
   private final ReentrantLock sweeping = new ReentrantLock();
   private ScheduledFuture<?> ticks;
   private boolean closed;
 
-  BitmapDaemon(
-      Runnable look, Supplier<WriteIntentBitmap> bitmap, ClusterPort.Work checksums, Env env) {
+  BitmapDaemon(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
     this.look = look;
     this.bitmap = bitmap;
     this.checksums = checksums;
@@ -33,7 +31,7 @@ final class BitmapDaemon implements AutoCloseable {
   }
 
   void start() {
-    Duration sleep = Duration.ofSeconds(bitmap.get().header().daemonSleep());
+    Duration sleep = Duration.ofSeconds(bitmap.header().daemonSleep());
     ticks = env.repeat("clear bits", sleep, this::sweep);
   }
 
@@ -44,7 +42,7 @@ final class BitmapDaemon implements AutoCloseable {
     try {
       if (!closed) {
         look.run();
-        bitmap.get().sweep();
+        bitmap.sweep();
         storeChecksums();
       }
     } catch (IOException e) {

@@ -13,7 +13,6 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.BooleanSupplier;
 import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
@@ -42,7 +41,6 @@ final class ChecksumKeeper {
   private final ChecksumTable table;
   private final ChecksumStorage storage;
   private final Lock changingPages;
-  private final BooleanSupplier isClearable;
 
   /** No older marks land after newer ones. */
   private final ReentrantLock marking = new ReentrantLock();
@@ -58,21 +56,18 @@ final class ChecksumKeeper {
 
   /**
    * @param changingPages keeps those out that judge by pages
-   * @param isClearable whether bits of the bitmap may be cleared now
    */
   ChecksumKeeper(
       ArrayParts parts,
       ChecksumArea area,
       ChecksumTable table,
       ChecksumStorage storage,
-      Lock changingPages,
-      BooleanSupplier isClearable) {
+      Lock changingPages) {
     this.parts = parts;
     this.area = area;
     this.table = table;
     this.storage = storage;
     this.changingPages = changingPages;
-    this.isClearable = isClearable;
   }
 
   private Epoch epoch() {
@@ -81,7 +76,7 @@ final class ChecksumKeeper {
 
   /** Whether pages may change now: just when bits may be cleared. */
   boolean mayStore() {
-    return !parts.options().readOnly() && isClearable.getAsBoolean();
+    return !parts.isReadOnly() && parts.storage().clearableAtEvents().isPresent();
   }
 
   /** Writes the marks that a member may lack; the next flush makes them durable. */
@@ -202,7 +197,7 @@ final class ChecksumKeeper {
   /** Whether no write has come to a page for some seconds: its bits are clear. */
   boolean isIdle(int page) {
     SectorRange range = area.rangeOf(page);
-    return !parts.bitmap().get().isAnyDirty(range);
+    return !parts.bitmap().isAnyDirty(range);
   }
 
   /**

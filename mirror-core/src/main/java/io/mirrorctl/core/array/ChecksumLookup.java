@@ -111,7 +111,7 @@ final class ChecksumLookup {
     List<SectorRange> written = new ArrayList<>();
     if (isFinal) {
       parts.cluster().exclusively(() -> written.addAll(writtenByOthers(range)));
-    } else if (parts.cluster().isShared()) {
+    } else if (parts.isShared()) {
       written.addAll(writtenByOthers(range));
     }
     readingPages.lock();
@@ -139,7 +139,7 @@ final class ChecksumLookup {
   }
 
   private List<SectorRange> dirtyIn(int slot, SectorRange range) throws IOException {
-    BitmapGeometry geometry = parts.bitmap().get().geometry();
+    BitmapGeometry geometry = parts.bitmap().geometry();
     SectorRange inside = inside(range);
     List<SectorRange> dirty = new ArrayList<>();
     if (!inside.isEmpty()) {
@@ -187,7 +187,7 @@ final class ChecksumLookup {
    * the chunk is no longer needed.
    */
   BlockValues counting(SectorRange range, BlockValues values) {
-    WriteIntentBitmap bitmap = parts.bitmap().get();
+    WriteIntentBitmap bitmap = parts.bitmap();
     SectorRange inside = inside(range);
     if (parts.writes().isDoubtful()) {
       values.drop(range);

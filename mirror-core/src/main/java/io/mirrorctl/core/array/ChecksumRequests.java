@@ -36,7 +36,7 @@ final class ChecksumRequests {
     if (kept == null) {
       return () -> {};
     }
-    return parts.cluster().isShared()
+    return parts.isShared()
         ? marking(kept, SectorRange.coveringBytes(offset, data.remaining()))
         : noting(kept, BlockValues.of(offset, data));
   }
@@ -47,9 +47,7 @@ final class ChecksumRequests {
     if (kept == null) {
       return () -> {};
     }
-    return parts.cluster().isShared()
-        ? marking(kept, range)
-        : noting(kept, BlockValues.ofZeroes(range));
+    return parts.isShared() ? marking(kept, range) : noting(kept, BlockValues.ofZeroes(range));
   }
 
   private static Runnable marking(KeptChecksums kept, SectorRange range) {
@@ -61,7 +59,7 @@ final class ChecksumRequests {
   }
 
   private Optional<KeptChecksums> verifying() {
-    return parts.cluster().isShared() ? Optional.empty() : checksums.kept();
+    return parts.isShared() ? Optional.empty() : checksums.kept();
   }
 
   /**
@@ -69,7 +67,7 @@ final class ChecksumRequests {
    * verified, as checksums may come before the request has the range.
    */
   SectorRange toHold(long offset, int length) {
-    return parts.cluster().isShared()
+    return parts.isShared()
         ? SectorRange.coveringBytes(offset, length)
         : AlignedRequests.blocks(offset, length);
   }

@@ -39,7 +39,6 @@ final class ChecksumStorage {
   static final int MOST_BLOCKS = 256;
 
   private final ArrayParts parts;
-  private final Legs.LegOperation look;
   private final UUID uuid;
   private final ChecksumArea area;
 
@@ -48,13 +47,9 @@ final class ChecksumStorage {
 
   private boolean closed;
 
-  /**
-   * @param look fails if another disk has come in the place of a member
-   */
-  ChecksumStorage(ArrayParts parts, Legs.LegOperation look, UUID uuid, ChecksumArea area) {
+  ChecksumStorage(ArrayParts parts, ChecksumArea area) {
     this.parts = parts;
-    this.look = look;
-    this.uuid = uuid;
+    this.uuid = parts.uuid();
     this.area = area;
   }
 
@@ -69,7 +64,8 @@ final class ChecksumStorage {
   }
 
   /** The label of each in-sync member that has one; needs no running array. */
-  static List<Label> labels(ArrayParts parts, UUID uuid, int slots) {
+  static List<Label> labels(ArrayParts parts) {
+    int slots = parts.bitmap().header().slots();
     MemberSet set = parts.members().current();
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelAt(bytes);
@@ -79,7 +75,7 @@ final class ChecksumStorage {
           .filter(leg ->
               leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
           .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
-          .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
+          .flatMap(_ -> ChecksumCodec.label(block, parts.uuid(), bytes, slots).stream())
           .toList();
     } finally {
       parts.buffers().release(block);
@@ -207,7 +203,7 @@ final class ChecksumStorage {
    * All, if a member cannot read the place.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {
-    BitmapGeometry geometry = parts.bitmap().get().geometry();
+    BitmapGeometry geometry = parts.bitmap().geometry();
     long headerBits = BitmapGeometry.HEADER_BYTES * Byte.SIZE;
     long pageBits = BitmapGeometry.PAGE_BYTES * Byte.SIZE;
     long page = (headerBits + first) / pageBits;
@@ -331,7 +327,7 @@ final class ChecksumStorage {
           .writes()
           .toReceivers(leg -> {
             if (to.test(leg)) {
-              look.on(leg);
+              parts.expected().check(leg);
               leg.member()
                   .overwrite(
                       at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);

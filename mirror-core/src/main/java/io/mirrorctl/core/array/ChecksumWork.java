@@ -75,9 +75,9 @@ public final class ChecksumWork {
     }
     IntPredicate wanted =
         page ->
-            parts.cluster().isShared()
+            parts.isShared()
                 ? kept.keeper().isIdle(page)
-                : !parts.bitmap().get().isAnyNeeded(kept.area().rangeOf(page));
+                : !parts.bitmap().isAnyNeeded(kept.area().rangeOf(page));
     int first = kept.table().nextUnknown(kept.area().firstPage(SectorRange.ofLength(from, 1)));
     while (first >= 0 && (!wanted.test(first) || kept.area().rangeOf(first).end() <= from)) {
       first = kept.table().nextUnknown(first + 1);
@@ -131,7 +131,7 @@ public final class ChecksumWork {
     synchronized (learnt) {
       isMuch = learnt.size() >= ChecksumStorage.MOST_BLOCKS;
     }
-    if (kept != null && (isMuch || (parts.cluster().isShared() && kept.table().isCrowded()))) {
+    if (kept != null && (isMuch || (parts.isShared() && kept.table().isCrowded()))) {
       storeLearnt(kept);
     }
   }
@@ -144,7 +144,7 @@ public final class ChecksumWork {
         storeLearnt(kept);
       }
     } finally {
-      if (kept != null && parts.cluster().isShared()) {
+      if (kept != null && parts.isShared()) {
         kept.table().forgetNotes();
       }
     }
@@ -156,7 +156,7 @@ public final class ChecksumWork {
       pages = Set.copyOf(learnt);
       learnt.clear();
     }
-    kept.keeper().store(page -> parts.cluster().isShared() || pages.contains(page), Long.MAX_VALUE);
+    kept.keeper().store(page -> parts.isShared() || pages.contains(page), Long.MAX_VALUE);
   }
 
   /**
@@ -170,10 +170,10 @@ public final class ChecksumWork {
     if (kept == null) {
       return;
     }
-    if (parts.cluster().isShared()) {
+    if (parts.isShared()) {
       readOthersMarks(kept, Math.floorMod(ticks++, kept.area().markBlocks()));
     } else {
-      long nanos = TimeUnit.SECONDS.toNanos(parts.bitmap().get().header().daemonSleep());
+      long nanos = TimeUnit.SECONDS.toNanos(parts.bitmap().header().daemonSleep());
       boolean isCrowded = kept.table().isCrowded();
       kept.keeper()
           .store(
@@ -190,7 +190,7 @@ public final class ChecksumWork {
       return;
     }
     try {
-      if (!parts.cluster().isShared()) {
+      if (!parts.isShared()) {
         kept.keeper().store(_ -> true, STOP_NANOS);
       }
       kept.keeper().writeMarks();

@@ -8,10 +8,8 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Label;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.util.List;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
@@ -50,23 +48,18 @@ public final class Checksums {
       ImmutableMap<String, Long> wrongBlocks,
       long unresolvedBlocks) {}
 
-  private final MirrorArray array;
   private final ArrayParts parts;
   private final ReadRepair repair;
   private final Superblocks superblocks;
-  private final UUID uuid;
   private final WrongData wrongData;
   private final ChecksumWork work;
   private volatile Optional<KeptChecksums> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
-  Checksums(
-      MirrorArray array, ArrayParts parts, ReadRepair repair, Superblocks superblocks, UUID uuid) {
-    this.array = array;
+  Checksums(ArrayParts parts, ReadRepair repair) {
     this.parts = parts;
     this.repair = repair;
-    this.superblocks = superblocks;
-    this.uuid = uuid;
+    this.superblocks = parts.superblocks();
     this.wrongData = new WrongData(parts);
     this.work = new ChecksumWork(parts, this);
   }
@@ -96,7 +89,7 @@ public final class Checksums {
   }
 
   private int slots() {
-    return array.bitmap().header().slots();
+    return parts.bitmap().header().slots();
   }
 
   private List<Integer> otherSlots() {
@@ -104,11 +97,11 @@ public final class Checksums {
   }
 
   private Optional<Label> findLabel() {
-    return ChecksumStorage.labels(parts, uuid, slots()).stream().findFirst();
+    return ChecksumStorage.labels(parts).stream().findFirst();
   }
 
   private KeptChecksums keep(ChecksumArea area) {
-    return KeptChecksums.of(area, parts, repair, array, uuid, wrongData);
+    return KeptChecksums.of(area, parts, repair, wrongData);
   }
 
   /**
@@ -118,9 +111,9 @@ public final class Checksums {
    * @return the label, for {@link #begin}
    */
   Optional<Label> find(boolean count) throws IOException {
-    boolean mayBeWritten = array.isReadOnly() && array.kind() == BitmapKind.CLUSTERED;
+    boolean mayBeWritten = parts.isReadOnly() && parts.kind() == BitmapKind.CLUSTERED;
     Optional<Label> label =
-        array.kind() == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
+        parts.kind() == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
     if (count && label.isEmpty() && !parts.cluster().otherSlots().isEmpty()) {
       throw ArrayException.failed(
           "other nodes keep checksums of the array, and no disk has a readable label of them; stop"
@@ -144,14 +137,14 @@ public final class Checksums {
       load(keep(label.get().area()), isAlone);
       return List.of();
     }
-    if (array.isReadOnly() || !isAlone || (label.isEmpty() && !count)) {
+    if (parts.isReadOnly() || !isAlone || (label.isEmpty() && !count)) {
       return List.of();
     }
     String reason =
         label.isPresent()
             ? renew(label.get())
             : "checksums are off, as no disk has a readable label of them; " + howToTurnOn();
-    array.happened(new ArrayEvent.ChecksumsVoid(reason));
+    parts.happened(new ArrayEvent.ChecksumsVoid(reason));
     return List.of(reason);
   }
 
@@ -161,7 +154,7 @@ public final class Checksums {
     for (int slot : adopted) {
       on.keeper().load(slot);
     }
-    if (!array.isReadOnly()) {
+    if (!parts.isReadOnly()) {
       on.keeper().replace(adopted);
       if (isAlone) {
         on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
@@ -176,8 +169,7 @@ public final class Checksums {
   /** A disk that was away or a spare when they were turned off does not bring them back. */
   private String renew(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
-    if (ChecksumStorage.labels(parts, uuid, slots()).size()
-        < parts.members().current().inSync().size()) {
+    if (ChecksumStorage.labels(parts).size() < parts.members().current().inSync().size()) {
       keep(label.area()).storage().writeLabel(Optional.empty());
       return "checksums are off, as only some disks had them; " + howToTurnOn();
     }
@@ -192,7 +184,7 @@ public final class Checksums {
   }
 
   private String howToTurnOn() {
-    return "mirrorctl grow %s --checksums on starts them again".formatted(array.name());
+    return "mirrorctl grow %s --checksums on starts them again".formatted(parts.name());
   }
 
   /**
@@ -230,16 +222,16 @@ public final class Checksums {
   }
 
   private void checkOn(Verify reads, int valuesPerPage) throws IOException {
-    array.checkWritable();
-    if (array.kind() == BitmapKind.NONE) {
+    parts.checkWritable();
+    if (parts.kind() == BitmapKind.NONE) {
       throw ArrayException.failed(
           "checksums need a write-intent bitmap; mirrorctl grow %s --bitmap internal adds one"
-              .formatted(array.name()));
+              .formatted(parts.name()));
     }
-    if (reads == Verify.ALL && array.kind() == BitmapKind.CLUSTERED) {
+    if (reads == Verify.ALL && parts.kind() == BitmapKind.CLUSTERED) {
       throw ArrayException.failed(
           "reads of a clustered array are not verified; mirrorctl check %s --mend finds and mends wrong data"
-              .formatted(array.name()));
+              .formatted(parts.name()));
     }
     if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
       throw ArrayException.failed("checksums need an array of 4K to 1000T");
@@ -263,7 +255,7 @@ public final class Checksums {
                     (area.end() - area.arrayBytes()) >> 10,
                     leg.member(),
                     (room - area.arrayBytes()) >> 10,
-                    array.name(),
+                    parts.name(),
                     ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
       }
     }
@@ -282,7 +274,7 @@ public final class Checksums {
         kept = Optional.of(on);
       }
       superblocks.keepsChecksums(Optional.of(area));
-      array.change(set -> set);
+      parts.members().change(set -> set);
     } finally {
       parts.cluster().keepsChecksums(kept.isPresent());
     }
@@ -294,7 +286,7 @@ public final class Checksums {
    * @throws ArrayException if other nodes have the array in use
    */
   public void turnOff() throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     alone(this::end);
   }
 
@@ -308,7 +300,7 @@ public final class Checksums {
     parts.cluster().changesChecksums();
     try {
       superblocks.keepsChecksums(Optional.empty());
-      array.change(set -> set);
+      parts.members().change(set -> set);
       Optional<KeptChecksums> was = kept;
       try (var _ = parts.ranges().acquire(EVERYTHING)) {
         kept = Optional.empty();
@@ -322,25 +314,15 @@ public final class Checksums {
   }
 
   /** Runs it while nothing is copied, and no disk comes or goes by an operator's word. */
-  private void alone(ClusterPort.Work change) throws IOException {
-    array
-        .members()
-        .exclusively(() -> {
-          try (var _ = array.sync().hold();
-              ClusterPort.Permit _ = parts.cluster().beginRepair()) {
-            change.run();
-          } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-            throw new InterruptedIOException("interrupted while another node copies");
-          }
-        });
+  private void alone(IoTask change) throws IOException {
+    parts.command(() -> parts.syncGate().whileNobodyCopies(change));
   }
 
   /**
    * Gives the array another size. The area moves with its end, so all checksums are made anew. A
    * crash in between leaves them off.
    */
-  void whileResizing(ClusterPort.Work resize) throws IOException {
+  void whileResizing(IoTask resize) throws IOException {
     ChecksumArea before = kept.orElseThrow().area();
     turnOff();
     try {
@@ -371,7 +353,7 @@ public final class Checksums {
     if (kept.isPresent()) {
       throw ArrayException.failed(
           "the checksums depend on this bitmap; mirrorctl grow %s --checksums off comes first"
-              .formatted(array.name()));
+              .formatted(parts.name()));
     }
   }
 

@@ -30,12 +30,14 @@ import java.util.Optional;
  * <em>announcement</em>, which is taken back if the disk does not become a member.
  */
 final class DiskPreparation {
-  private final MirrorArray array;
+  private final ArrayParts parts;
+  private final Checksums checksums;
   private final Env env;
 
-  DiskPreparation(MirrorArray array, Env env) {
-    this.array = array;
-    this.env = env;
+  DiskPreparation(ArrayParts parts, Checksums checksums) {
+    this.parts = parts;
+    this.checksums = checksums;
+    this.env = parts.env();
   }
 
   /**
@@ -61,7 +63,7 @@ final class DiskPreparation {
     return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
         && IncomingDisk.isAnnouncement(s)
         && s.setUuid()
-            .equals(array.memberSet().inSync().getFirst().member().superblock().setUuid());
+            .equals(parts.members().current().inSync().getFirst().member().superblock().setUuid());
   }
 
   /**
@@ -71,7 +73,7 @@ final class DiskPreparation {
    * @param force also if the disk holds something
    */
   IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
-    MemberSet set = array.memberSet();
+    MemberSet set = parts.members().current();
     checkFree(device, force);
     Superblock like = set.inSync().getFirst().member().superblock();
     long room = checkRoom(device, like.dataOffset());
@@ -79,9 +81,9 @@ final class DiskPreparation {
       LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
     boolean logged =
-        array.kind() != BitmapKind.CLUSTERED
+        parts.kind() != BitmapKind.CLUSTERED
             || (BadBlockPlaces.areOn(like)
-                && !BadBlockPlaces.isTemporary(like, array.bitmap().header().slots()));
+                && !BadBlockPlaces.isTemporary(like, parts.bitmap().header().slots()));
     Superblock own =
         like.toBuilder()
             .without(Feature.BAD_BLOCKS)
@@ -96,9 +98,9 @@ final class DiskPreparation {
             .bblogSize(logged ? like.bblogSize() : 0)
             .bblogOffset(logged ? like.bblogOffset() : 0)
             .build();
-    Member member = new Member(array.watch().guard(device), own, BadBlockLog.EMPTY);
-    array.expected().add(device, member.uuid());
-    if (array.isShared()) { // every node writes its slot when it begins to receive
+    Member member = new Member(parts.watch().guard(device), own, BadBlockLog.EMPTY);
+    parts.expected().add(device, member.uuid());
+    if (parts.isShared()) { // every node writes its slot when it begins to receive
       return IncomingDisk.show(member, isAnnouncement(device));
     }
     writeSlots(member);
@@ -115,59 +117,61 @@ final class DiskPreparation {
   /** Refuses a disk that is too small, or has too large sectors. */
   void checkRoom(BlockDevice device) throws ArrayException {
     long _ =
-        checkRoom(device, array.memberSet().inSync().getFirst().member().superblock().dataOffset());
+        checkRoom(
+            device,
+            parts.members().current().inSync().getFirst().member().superblock().dataOffset());
   }
 
   private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
     int sector = device.blockSizes().minimum();
-    boolean alone = array.kind() != BitmapKind.CLUSTERED;
+    boolean alone = parts.kind() != BitmapKind.CLUSTERED;
     if (!alone) {
       checkClientsWriteWhole(device, sector);
-    } else if (sector > array.unit().bytes()) {
+    } else if (sector > parts.unit().bytes()) {
       checkSectorsFit(device, sector);
     }
-    long size = array.checksums().neededSectors();
+    long size = checksums.neededSectors();
     long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
     if (room < size && room > size / 2) {
       throw ArrayException.failed(
           "%s; take a larger disk, or, after the file system on the array was made smaller, make the array smaller by mirrorctl grow %s --size %dM --force"
               .formatted(
                   tooSmall(device, size, dataOffset, room),
-                  array.name(),
-                  (array.checksums().largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
+                  parts.name(),
+                  (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
     }
-    int unit = array.unit().bytes();
+    int unit = parts.unit().bytes();
     return checkRoom(device, dataOffset, size, alone ? Math.max(sector, unit) : unit);
   }
 
   /** Of a sector that is written in part, one node would bring back what another has changed. */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
-    int block = array.logicalBlockSize();
-    if (sector > array.unit().bytes() && block >= sector) {
+    int block = parts.logicalBlockSize();
+    if (sector > parts.unit().bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
           "%s has sectors of %d bytes, and the array ends inside one; after the file system on it was made smaller, end it with a whole one by mirrorctl grow %s --size %dK --force, stop it and assemble it again"
               .formatted(
                   device.name(),
                   sector,
-                  array.name(),
-                  array.memberSet().sizeSectors() / step * step / 2));
+                  parts.name(),
+                  parts.members().current().sizeSectors() / step * step / 2));
     }
-    if (sector > array.unit().bytes() || (block != 0 && sector > block)) {
+    if (sector > parts.unit().bytes() || (block != 0 && sector > block)) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, and clients of this clustered array may write less, which several nodes cannot do side by side; if its file system has blocks of 4096 or more, mirrorctl grow %s --logical-block-size 4096 makes room for such disks"
-              .formatted(device.name(), sector, array.name()));
+              .formatted(device.name(), sector, parts.name()));
     }
   }
 
   /** Whether all members can be written in sectors of this size, as they are from then on. */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
-    MemberSet set = array.memberSet();
+    MemberSet set = parts.members().current();
     if (set.inSync().getFirst().member().superblock().bitmapOffset() % step != 0) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, and the array's bitmap begins inside one; mirrorctl grow %s --bitmap none lets go of it, and --bitmap internal makes it in a better place"
-              .formatted(device.name(), sector, array.name()));
+              .formatted(device.name(), sector, parts.name()));
     }
     long size = set.sizeSectors();
     for (Leg leg : set.legs()) {
@@ -181,8 +185,8 @@ final class DiskPreparation {
                     device.name(),
                     sector,
                     leg.member(),
-                    array.unit().bytes(),
-                    array.name(),
+                    parts.unit().bytes(),
+                    parts.name(),
                     size / step * step / 2));
       }
     }
@@ -244,9 +248,9 @@ final class DiskPreparation {
    */
   Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
     checkRoom(candidate.device(), candidate.superblock().dataOffset());
-    Member found = Member.of(candidate, array.watch());
-    array.expected().add(found);
-    MemberSet set = array.memberSet();
+    Member found = Member.of(candidate, parts.watch());
+    parts.expected().add(found);
+    MemberSet set = parts.members().current();
     placeBitmap(found, set);
     boolean numberTaken =
         set.legs().stream()
@@ -262,7 +266,7 @@ final class DiskPreparation {
     if (byBitmap) {
       adoptBits(candidate);
     }
-    if (!array.isShared()) { // else each node writes its own when the change is made
+    if (!parts.isShared()) { // else each node writes its own when the change is made
       if (!byBitmap) {
         lacksAll(candidate);
       }
@@ -274,13 +278,12 @@ final class DiskPreparation {
 
   /** The bitmap lies where the others have it, also if this disk was away when it was made. */
   private void placeBitmap(Member found, MemberSet set) throws ArrayException {
-    if (array.kind() == BitmapKind.NONE) {
+    if (parts.kind() == BitmapKind.NONE) {
       return;
     }
     Superblock like = set.inSync().getFirst().member().superblock();
     Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
-    SectorRange area =
-        SlotStorage.area(own, array.bitmap().geometry(), array.bitmap().header().slots()).range();
+    SectorRange area = parts.slotArea(own).range();
     long log = own.superOffset() + own.bblogOffset();
     boolean overLog =
         own.bblogSize() > 0 && area.overlaps(SectorRange.ofLength(log, own.bblogSize()));
@@ -307,19 +310,26 @@ final class DiskPreparation {
             && (!left.has(Feature.RECOVERY_OFFSET)
                 || left.has(Feature.RECOVERY_BITMAP)
                 || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
-    WriteIntentBitmap bitmap = array.bitmap();
+    WriteIntentBitmap bitmap = parts.bitmap();
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
     boolean own =
         !headers.isEmpty()
             && headers.getFirst() instanceof BitmapHeaderRead.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
-    return array.kind() != BitmapKind.NONE
+    return parts.kind() != BitmapKind.NONE
         && wasInSync
         && own
-        && candidate.superblock().size() == array.memberSet().sizeSectors()
-        && candidate.superblock().events() >= array.eventsCleared()
+        && candidate.superblock().size() == parts.members().current().sizeSectors()
+        && candidate.superblock().events() >= eventsCleared()
         && traces.isCoveredNow( // it may be an older state of the disk that dropped out
-            candidate, Candidate.read(array.memberSet().inSync().getFirst().member().device()));
+            candidate,
+            Candidate.read(parts.members().current().inSync().getFirst().member().device()));
+  }
+
+  /** The highest events at which any node has cleared a bit. */
+  private long eventsCleared() throws IOException {
+    long own = parts.bitmap().header().eventsCleared();
+    return parts.isShared() ? Math.max(own, parts.storage().eventsClearedByOthers()) : own;
   }
 
   /**
@@ -347,23 +357,23 @@ final class DiskPreparation {
     try {
       for (int slot = 0; slot < headers.size(); slot++) {
         if (headers.get(slot) instanceof BitmapHeaderRead.Valid) {
-          SlotStorage.loadSlot(candidate, slot, array.bitmap());
+          SlotStorage.loadSlot(candidate, slot, parts.bitmap());
         }
       }
-      array.bitmap().rewriteAll();
+      parts.bitmap().rewriteAll();
     } finally {
-      array.sync().wake(); // the disk may not come back after all, and the chunks are needed
+      parts.syncGate().wake(); // the disk may not come back after all, and the chunks are needed
     }
   }
 
   /** The vacant slots; this node's own is written before the member is activated. */
   private void writeSlots(Member member) throws IOException {
-    if (array.kind() == BitmapKind.NONE) {
+    if (parts.kind() == BitmapKind.NONE) {
       return;
     }
-    BitmapHeader header = array.bitmap().header();
-    int slots = array.kind() == BitmapKind.CLUSTERED ? header.nodes() : 1;
-    BitmapArea area = SlotStorage.area(member.superblock(), array.bitmap().geometry(), slots);
+    BitmapHeader header = parts.bitmap().header();
+    int slots = parts.kind() == BitmapKind.CLUSTERED ? header.nodes() : 1;
+    BitmapArea area = SlotStorage.area(member.superblock(), parts.bitmap().geometry(), slots);
     BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
     for (int slot = 0; slot < slots; slot++) {
       EmptySlot.write(member.device(), area, slot, slots == 1 ? header : vacant);

@@ -14,12 +14,12 @@ import java.util.concurrent.atomic.AtomicReference;
 /** Whether and how a disk comes back that was a member of the array before. */
 final class DiskReturn {
   private final MemberChanges members;
-  private final MirrorArray array;
+  private final ArrayParts parts;
   private final DiskPreparation preparation;
 
-  DiskReturn(MemberChanges members, MirrorArray array, DiskPreparation preparation) {
-    this.members = members;
-    this.array = array;
+  DiskReturn(ArrayParts parts, DiskPreparation preparation) {
+    this.members = parts.members();
+    this.parts = parts;
     this.preparation = preparation;
   }
 
@@ -38,7 +38,7 @@ final class DiskReturn {
     return now -> {
       boolean vacant =
           vacantRole(now, role) == role
-              && (!array.isShared() || vacantRole(members.current(), role) == role);
+              && (!parts.isShared() || vacantRole(members.current(), role) == role);
       if (!vacant) {
         throw ArrayException.failed("role " + role + " was taken meanwhile");
       }
@@ -49,12 +49,12 @@ final class DiskReturn {
             "number %d was given to another disk meanwhile; try again"
                 .formatted(member.devNumber()));
       }
-      if (array.isShared() && !isAsBefore(candidate)) {
+      if (parts.isShared() && !isAsBefore(candidate)) {
         throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
       }
       if (known.get() == null) {
         known.set(preparation.isKnownToBitmap(candidate, traces));
-        if (array.isShared() && !known.get()) { // before, another node may have had the disk
+        if (parts.isShared() && !known.get()) { // before, another node may have had the disk
           DiskPreparation.lacksAll(candidate);
         }
       }

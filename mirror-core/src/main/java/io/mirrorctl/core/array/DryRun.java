@@ -17,19 +17,14 @@ public final class DryRun {
   private final DiskPreparation preparation;
   private final DiskReturn returns;
   private final MemberChanges members;
-  private final MirrorArray array;
+  private final ArrayParts parts;
 
-  DryRun(
-      Members disks,
-      DiskPreparation preparation,
-      DiskReturn returns,
-      MemberChanges members,
-      MirrorArray array) {
+  DryRun(Members disks, DiskPreparation preparation, DiskReturn returns, ArrayParts parts) {
     this.disks = disks;
     this.preparation = preparation;
     this.returns = returns;
-    this.members = members;
-    this.array = array;
+    this.members = parts.members();
+    this.parts = parts;
   }
 
   /** How a disk would come into the array. */
@@ -52,7 +47,7 @@ public final class DryRun {
   }
 
   private void checkNew(BlockDevice device, boolean force) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     disks.checkUnknown(device);
     preparation.check(device, force);
     preparation.checkRoom(device);
@@ -60,7 +55,7 @@ public final class DryRun {
 
   /** See {@link Members#reAdd(BlockDevice)}. */
   public Entry reAdd(BlockDevice device) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     disks.checkUnknown(device);
     Candidate former = returns.checkFormerMember(device);
     int _ = returns.checkReturn(former, null);
@@ -70,7 +65,7 @@ public final class DryRun {
 
   /** See {@link Members#reAdd(String)}. */
   public Entry reAdd(String disk) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     Leg leg = disks.findFaulty(disk);
     Candidate candidate = DiskProof.read(leg.member(), members.current());
     int _ = returns.checkReturn(candidate, leg.member());
@@ -93,7 +88,7 @@ public final class DryRun {
 
   /** See {@link Members#replaceWithSpare}. */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     Leg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
     var _ = Members.replacing(members.current(), old, disks.find(spare).member());
@@ -101,20 +96,20 @@ public final class DryRun {
 
   /** See {@link Members#remove}. */
   public void remove(String disk) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     var _ = Members.without(members.current(), disks.find(disk));
   }
 
   /** See {@link Members#growMembers}. */
   public void growMembers(int count) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     Members.checkCount(count);
     var _ = Members.withRaidDisks(members.current(), count);
   }
 
   /** See {@link Members#growSize}. */
   public void growSize(long sectors, boolean force) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     var _ = disks.resizing().check(members.current(), sectors, force);
   }
 }

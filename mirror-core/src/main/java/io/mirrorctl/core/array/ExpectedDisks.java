@@ -20,8 +20,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * The disks that an array expects where it writes. Whatever answers after a connection was lost has
  * to {@linkplain MemberProof prove} that it is the disk, or the array counts it as away. Disks of
- * this host have no connection, and are {@linkplain #look looked at} now and then: another file may
- * have been copied over one, or a volume may have got other storage.
+ * this host have no connection, and are {@linkplain #check looked at} now and then: another file
+ * may have been copied over one, or a volume may have got other storage.
  *
  * <p>Threading: any thread. No lock is held while a disk is read.
  */
@@ -50,6 +50,8 @@ final class ExpectedDisks {
   private final Consumer<ArrayEvent> events;
   private final Ticker ticker;
   private final Map<UUID, Expected> all = new ConcurrentHashMap<>();
+  private volatile Consumer<String> whenTaken = _ -> {};
+  private volatile Consumer<String> whenLastIsLost = _ -> {};
 
   ExpectedDisks(
       MemberChanges members,
@@ -74,7 +76,7 @@ final class ExpectedDisks {
     if (device instanceof VolatileDevice disk) {
       var expected = new Expected(device.name(), uuid, disk.isRemote());
       MemberSet set = members.current();
-      all.keySet().removeIf(other -> !has(set, other)); // they have left the array
+      all.keySet().removeIf(other -> !set.has(other)); // they have left the array
       all.put(uuid, expected);
       disk.admitBy(expected);
     }
@@ -105,27 +107,54 @@ final class ExpectedDisks {
   }
 
   /**
-   * Looks whether a disk of this host is still the member, unless that was done a moment ago. One
-   * that cannot be read passes: the array deals with it.
+   * The listeners get the reason why the array has to end here.
    *
-   * @return what it is instead: then it must not be used any more
+   * @param taken somebody else has it in use
+   * @param lastIsLost another disk has come in the place of the last member with all data
    */
-  Optional<Stranger> look(Member member, Look how) {
-    Expected expected = all.get(member.uuid());
-    return expected == null || (expected.isRemote && !(how != Look.BRIEF && isShared))
-        ? Optional.empty()
-        : expected.look(member.device(), how);
+  void whenLost(Consumer<String> taken, Consumer<String> lastIsLost) {
+    whenTaken = taken;
+    whenLastIsLost = lastIsLost;
   }
 
-  private static boolean has(MemberSet set, UUID uuid) {
-    return set.legs().stream().anyMatch(leg -> leg.member().uuid().equals(uuid));
+  /**
+   * As {@link #check(Leg, Look)}, before a write of metadata: that may be the first after a rest.
+   */
+  void check(Leg leg) throws DeviceException {
+    check(leg, Look.BRIEF);
+  }
+
+  /**
+   * Looks whether a disk of this host is still the member, and fails the member if not. One that
+   * cannot be read passes: the array deals with it.
+   *
+   * @throws DeviceException if it is another disk
+   */
+  void check(Leg leg, Look how) throws DeviceException {
+    Expected expected = all.get(leg.member().uuid());
+    if (expected == null || (expected.isRemote && !(how != Look.BRIEF && isShared))) {
+      return;
+    }
+    Stranger other = expected.look(leg.member().device(), how).orElse(null);
+    if (other == null) {
+      return;
+    }
+    var cause =
+        new DeviceException(IoFailure.GONE, "another disk is there, with " + other.contents());
+    String reason = "%s has %s".formatted(leg.member(), other.contents());
+    if (other.isTaken()) {
+      whenTaken.accept(reason);
+    } else if (!members.condemn(new Legs.Failure(leg, cause))) {
+      whenLastIsLost.accept(reason);
+    }
+    throw cause;
   }
 
   /** Members in whose place another disk answers, until their server has them again. */
   List<ArrayWait> waits() {
     MemberSet set = members.current();
     return all.values().stream()
-        .filter(expected -> expected.isRemote && has(set, expected.uuid))
+        .filter(expected -> expected.isRemote && set.has(expected.uuid))
         .map(expected -> expected.found)
         .filter(found -> found != null)
         .<ArrayWait>map(found ->

@@ -1,7 +1,9 @@
 package io.mirrorctl.core.array;
 
+import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
 import org.jspecify.annotations.Nullable;
 
 /** Work that may wait for disks. */
@@ -43,6 +45,16 @@ interface IoTask {
       case RuntimeException e -> throw e;
       case Error e -> throw e;
       default -> throw new IllegalStateException(failure);
+    }
+  }
+
+  /** Closes a disk that is of no use any more: an error is only logged. */
+  static void closeQuietly(Closeable disk, String name) {
+    try {
+      disk.close();
+    } catch (IOException e) {
+      System.getLogger(IoTask.class.getName())
+          .log(Level.INFO, "closing {0}: {1}", name, e.getMessage());
     }
   }
 }

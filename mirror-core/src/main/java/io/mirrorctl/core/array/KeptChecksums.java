@@ -2,7 +2,6 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.format.ChecksumArea;
-import java.util.UUID;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /**
@@ -22,28 +21,16 @@ record KeptChecksums(
 
   /** With no page marked. */
   static KeptChecksums of(
-      ChecksumArea area,
-      ArrayParts parts,
-      ReadRepair repair,
-      MirrorArray array,
-      UUID uuid,
-      WrongData wrongData) {
+      ChecksumArea area, ArrayParts parts, ReadRepair repair, WrongData wrongData) {
     var table = new ChecksumTable(area, BUDGET_BYTES);
-    var storage =
-        new ChecksumStorage(parts, leg -> array.look(leg, ExpectedDisks.Look.BRIEF), uuid, area);
+    var storage = new ChecksumStorage(parts, area);
     var pages = new ReentrantReadWriteLock();
     var lookup = new ChecksumLookup(parts, area, table, storage, pages.readLock());
     return new KeptChecksums(
         area,
         table,
         storage,
-        new ChecksumKeeper(
-            parts,
-            area,
-            table,
-            storage,
-            pages.writeLock(),
-            () -> array.storage().clearableAtEvents().isPresent()),
+        new ChecksumKeeper(parts, area, table, storage, pages.writeLock()),
         lookup,
         new Verifier(parts, repair, lookup, wrongData));
   }

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import com.google.common.base.Ticker;
 import com.google.common.util.concurrent.MoreExecutors;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.array.Verdict.Doubt;
@@ -9,7 +8,6 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -18,9 +16,7 @@ import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.FutureTask;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -33,7 +29,9 @@ import java.util.function.Supplier;
  * <p>One change runs after another; {@link SetCommits} makes it durable and takes it into use.
  *
  * <p>A member that failed is <em>condemned</em> at once: nothing more is sent to it, and no write
- * is acknowledged until a change has recorded its loss. The last in-sync member is never condemned.
+ * is acknowledged until a change has recorded its loss. {@link LossRecorder} asks for that change.
+ * The last in-sync member is never condemned. {@link SilentDisks} decides about disks that only do
+ * not answer.
  *
  * <p>Threading: any thread. A caller inside the gate must not wait here.
  */
@@ -56,22 +54,13 @@ final class MemberChanges {
   private final ClusterPort cluster;
   private final SetCommits commits;
   private final VacantRoles vacant;
-  private final Ticker ticker;
+  private final LossRecorder recorder;
   private final Executor changes;
   private final ReentrantLock lock = new ReentrantLock();
-  private final Condition changed = lock.newCondition();
 
   /** Guarded by lock, also against a change of the set. */
   private final Condemned condemned = new Condemned();
 
-  private volatile boolean unsettled;
-
-  /** Since when a loss is not recorded; guarded by lock. */
-  private long unsettledSince;
-
-  private boolean settling;
-  private IOException settleFailure;
-  private long settleAttempts;
   private volatile MemberSet current;
 
   /** The set whose superblocks are being written, else null; guarded by lock. */
@@ -87,20 +76,15 @@ final class MemberChanges {
   /**
    * @param fillsRoles whether spares take vacant roles
    */
-  MemberChanges(
-      MemberSet first,
-      IoGate gate,
-      ClusterPort cluster,
-      SetCommits.Durability durability,
-      boolean fillsRoles,
-      Env env) {
+  MemberChanges(MemberSet first, IoGate gate, ClusterPort cluster, boolean fillsRoles, Env env) {
     this.current = first;
-    this.ticker = env.ticker();
     this.gate = gate;
     this.cluster = cluster;
-    this.commits = new SetCommits(this, gate, cluster, durability);
+    this.commits = new SetCommits(this, gate, cluster);
     this.changes = MoreExecutors.newSequentialExecutor(env.io());
     this.vacant = new VacantRoles(this, changes, fillsRoles, cluster.isShared());
+    this.recorder =
+        new LossRecorder(lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
   }
 
   MemberSet current() {
@@ -109,10 +93,11 @@ final class MemberChanges {
 
   /** Whether a member is condemned, or was and not all nodes go by its loss yet. */
   boolean isUnsettled() {
-    return unsettled;
+    return recorder.isUnsettled();
   }
 
-  private <T> T locked(Supplier<T> question) {
+  /** No member is condemned, and no set proposed or taken into use, while it runs. */
+  <T> T locked(Supplier<T> question) {
     lock.lock();
     try {
       return question.get();
@@ -121,9 +106,18 @@ final class MemberChanges {
     }
   }
 
+  private void update(Runnable change) {
+    lock.lock();
+    try {
+      change.run();
+    } finally {
+      lock.unlock();
+    }
+  }
+
   /** Whether nothing is sent to the member any more. */
   boolean isCondemned(Member member) {
-    return unsettled && locked(() -> condemned.isOut(member));
+    return isUnsettled() && locked(() -> condemned.isOut(member));
   }
 
   /**
@@ -160,125 +154,41 @@ final class MemberChanges {
     return condemn(member, new Verdict(next, bad, false, doubt));
   }
 
-  /**
-   * The disk has answered nothing for long: it fails for all nodes, even if others reach it. What
-   * is out there could change it at any later time. But a remote disk is more likely to be cut off
-   * from this node alone, so other nodes are asked.
-   *
-   * @return false if it is that of the last in-sync member, or all others are known to be gone: it
-   *     stays, but other nodes are not kept waiting for it
-   */
-  boolean silent(MemberDevice device, String cause) {
-    if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
-      device.giveUp(cause); // without the lock: a change that asks this disk may have it
-      return true;
-    }
-    lock.lock();
-    try {
-      Optional<Leg> leg = legOf(device);
-      if (leg.filter(this::isOnlyProposedAsLast).isPresent()) {
-        device.giveUp(cause); // the change fails by it, and the set stays that has another
-        return true;
-      }
-      boolean suspect = cluster.checksPaths() && !device.isDismissed() && device.isRemote();
-      var verdict =
-          new Verdict(
-              new MemberState.Faulty(cause),
-              BadBlockLog.EMPTY,
-              false,
-              suspect ? Doubt.SILENT : Doubt.NONE);
-      if (leg.isPresent()) {
-        Member member = leg.get().member();
-        if (isAwayWithAll(leg.get(), device) || !condemn(member, verdict)) {
-          if (commits.isReading()) {
-            device.giveUp(cause);
-          }
-          return false;
-        }
-        if (!suspect) {
-          confirm(Set.of(member.devNumber())); // it may have failed by an error before
-        }
-      }
-      // the superblocks being written say that it is out; else other nodes may count on the disk
-      if (leg.isEmpty() || leg.get().isFaulty() || proposed != null || commits.isUrgent()) {
-        device.giveUp(cause);
-      }
-      return true;
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  /**
-   * Lock held. Whether the set that is being written has no other in-sync member, and the one in
-   * use has.
-   */
-  private boolean isOnlyProposedAsLast(Leg leg) {
-    Member member = leg.member();
-    return leg.isInSync()
-        && !condemned.isOut(member)
-        && condemned.othersRemain(current, member)
-        && !condemned.othersRemain(proposed, member);
-  }
-
-  /**
-   * Lock held. Whether it counts as the last member, as all others with the data are known to be
-   * gone: none of them could record its loss.
-   */
-  private boolean isAwayWithAll(Leg leg, MemberDevice device) {
-    boolean stays =
-        leg.isInSync()
-            && !device.isDismissed()
-            && !condemned.isOut(leg.member())
-            && condemned.othersRemain(current, leg.member())
-            && !isAnyWellBut(leg.member());
-    if (stays) {
-      cluster.allFailed();
-    }
-    return stays;
-  }
-
-  /** Whether another in-sync member is in use and has no known trouble. */
-  boolean isAnyWellBut(Member member) {
-    return current.inSync().stream()
-        .map(Leg::member)
-        .anyMatch(
-            other -> other != member && !isCondemned(other) && other.device().trouble().isEmpty());
-  }
-
-  private Optional<Leg> legOf(MemberDevice device) {
-    return current.legs().stream().filter(leg -> leg.member().device() == device).findFirst();
-  }
-
-  private boolean condemn(Member member, Verdict verdict) {
+  /** The same, with what is known about the failure. */
+  boolean condemn(Member member, Verdict verdict) {
     lock.lock();
     try {
       Leg leg = current.find(member).orElse(null);
       if (leg == null || leg.isFaulty() || condemned.isOut(member)) {
         return true;
       }
-      boolean isLast =
-          !condemned.othersRemain(current, member) || !condemned.othersRemain(proposed, member);
-      if (leg.isInSync() && isLast) {
+      if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) {
         cluster.allFailed();
         return false;
       }
       condemned.add(member, verdict);
       condemned.giveUp();
-      unsettle();
-      requestSettling();
+      recorder.unsettle();
+      recorder.request();
       return true;
     } finally {
       lock.unlock();
     }
   }
 
-  /** Lock held. */
-  private void unsettle() {
-    if (!unsettled) {
-      unsettledSince = ticker.read();
-      unsettled = true;
-    }
+  /** Whether no other in-sync member of the set in use may be used. Lock held. */
+  boolean isLast(Member member) {
+    return !condemned.othersRemain(current, member);
+  }
+
+  /** The same of the set whose superblocks are being written, if there is one. Lock held. */
+  boolean isProposedAsLast(Member member) {
+    return !condemned.othersRemain(proposed, member);
+  }
+
+  /** Whether the superblocks of another set are being written. Lock held. */
+  boolean isProposing() {
+    return proposed != null;
   }
 
   /** The losses that are not recorded yet, if there are any. */
@@ -286,10 +196,7 @@ final class MemberChanges {
     return locked(() ->
         condemned.isEmpty()
             ? Optional.empty()
-            : Optional.of(
-                new ArrayWait.Unrecorded(
-                    condemned.disks(),
-                    TimeUnit.NANOSECONDS.toMillis(ticker.read() - unsettledSince))));
+            : Optional.of(new ArrayWait.Unrecorded(condemned.disks(), recorder.unsettledMillis())));
   }
 
   /**
@@ -316,31 +223,11 @@ final class MemberChanges {
 
   /** Returns when no member is condemned; throws if their loss cannot be recorded. */
   void awaitSettled() throws IOException {
-    if (!unsettled) {
-      return;
-    }
-    lock.lock();
-    try {
-      while (unsettled) {
-        long attempt = settleAttempts; // before the request, which may fail at once
-        requestSettling();
-        while (unsettled && (settling || settleAttempts == attempt)) {
-          changed.await();
-        }
-        if (unsettled && settleFailure != null) { // else another member has failed since
-          boolean isGone = DeviceException.kindOf(settleFailure) == IoFailure.GONE;
-          throw new DeviceException(
-              isGone ? IoFailure.GONE : IoFailure.OTHER,
-              "the loss of a member cannot be recorded: " + settleFailure.getMessage(),
-              settleFailure);
-        }
-      }
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while a member is being failed");
-    } finally {
-      lock.unlock();
-    }
+    recorder.await();
+  }
+
+  private void recordLosses() throws IOException {
+    transact(set -> set, () -> locked(condemned::isEmpty));
   }
 
   /**
@@ -348,7 +235,7 @@ final class MemberChanges {
    * be lost.
    */
   void recordMended() throws IOException {
-    if (isAnyMended()) {
+    if (current.isAnyMended()) {
       var _ = change(set -> set);
     }
   }
@@ -372,16 +259,6 @@ final class MemberChanges {
       good.forEach(
           (member, sectors) -> member.badBlocks().forgetRepaired(member.onDevice(sectors)));
     }
-  }
-
-  /** Whether a log on disk calls bad what a write has made good. */
-  boolean isAnyMended() {
-    for (Leg leg : current.inSync()) {
-      if (leg.member().isMended()) {
-        return true;
-      }
-    }
-    return false;
   }
 
   /** Makes one change; returns when it is durable and in use. Not to be called inside the gate. */
@@ -429,52 +306,6 @@ final class MemberChanges {
     return commits;
   }
 
-  /** Lock held. */
-  private void requestSettling() {
-    if (settling || !unsettled) {
-      return;
-    }
-    settling = true;
-    try {
-      changes.execute(this::settle);
-    } catch (RuntimeException | OutOfMemoryError noThread) {
-      settlingEnded(new IOException("no thread for it: " + noThread, noThread));
-    }
-  }
-
-  private void settle() {
-    IOException failure = null;
-    try {
-      if (unsettled) {
-        transact(set -> set, () -> locked(condemned::isEmpty));
-      }
-    } catch (IOException e) {
-      failure = e;
-    } catch (RuntimeException | Error e) {
-      failure = new IOException("bug: " + e, e);
-    }
-    lock.lock();
-    try {
-      settlingEnded(failure);
-      if (failure == null) {
-        requestSettling();
-      }
-    } finally {
-      lock.unlock();
-    }
-    if (failure == null) {
-      vacant.requestFilling();
-    }
-  }
-
-  /** Lock held. */
-  private void settlingEnded(IOException failure) {
-    settling = false;
-    settleAttempts++;
-    settleFailure = failure;
-    changed.signalAll();
-  }
-
   /**
    * A change has come to its end on all nodes: I/O runs again. Only now may writes be acknowledged
    * that a removed member lacks: before, other nodes could still go on with that member.
@@ -483,13 +314,7 @@ final class MemberChanges {
     for (Leg leg : current.inSync()) { // as the node has written that made the change
       leg.member().superblock(leg.member().superblock().settled());
     }
-    lock.lock();
-    try {
-      unsettled = !condemned.isEmpty();
-      changed.signalAll();
-    } finally {
-      lock.unlock();
-    }
+    update(() -> recorder.changeEnded(!condemned.isEmpty()));
     gate.resume();
   }
 
@@ -531,22 +356,12 @@ final class MemberChanges {
 
   /** The proposal is in use, or will not be made. */
   void dropProposal() {
-    lock.lock();
-    try {
-      proposed = null;
-    } finally {
-      lock.unlock();
-    }
+    update(() -> proposed = null);
   }
 
   /** The superblocks record these losses. */
   void recorded(Losses recorded) {
-    lock.lock();
-    try {
-      condemned.remove(recorded);
-    } finally {
-      lock.unlock();
-    }
+    update(() -> condemned.remove(recorded));
   }
 
   /** Goes by a set that another node has made; answers with its members that are condemned here. */
@@ -604,14 +419,12 @@ final class MemberChanges {
     whenBack = listener;
   }
 
-  private void confirm(Set<Integer> numbers) {
-    lock.lock();
-    try {
+  /** These members are not only suspect: requests to them are given up. */
+  void confirm(Set<Integer> numbers) {
+    update(() -> {
       condemned.confirm(numbers);
       condemned.giveUp();
-    } finally {
-      lock.unlock();
-    }
+    });
   }
 
   /** What the next change has to record. */
@@ -630,26 +443,18 @@ final class MemberChanges {
 
   /** Other nodes fail these members, and record it. */
   void condemnNumbers(Set<Integer> numbers) {
-    lock.lock();
-    try {
+    update(() -> {
       condemned.addElsewhere(current, numbers);
       condemned.giveUp();
       if (!condemned.isEmpty()) {
-        unsettle();
+        recorder.unsettle();
       }
-    } finally {
-      lock.unlock();
-    }
+    });
   }
 
   /** Members that are still condemned after another node's change are removed by a change here. */
   void settleLeftOver() {
-    lock.lock();
-    try {
-      requestSettling();
-    } finally {
-      lock.unlock();
-    }
+    update(recorder::request);
     vacant.requestFilling();
   }
 

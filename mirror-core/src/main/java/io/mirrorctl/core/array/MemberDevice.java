@@ -413,14 +413,7 @@ final class MemberDevice extends DiskWrapper {
       device.close();
       return;
     }
-    env.ioOrHere()
-        .execute(() -> {
-          try {
-            device.close();
-          } catch (IOException e) {
-            LOG.log(Level.INFO, "closing {0}: {1}", name(), e.getMessage());
-          }
-        });
+    env.ioOrHere().execute(() -> IoTask.closeQuietly(device, name()));
   }
 
   /**

@@ -20,7 +20,6 @@ import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.function.Supplier;
 
 /**
  * Judges by its superblock and bitmap whether a disk is the member that an array means. Only reads,
@@ -32,7 +31,7 @@ import java.util.function.Supplier;
  */
 final class MemberProof {
   private final MemberChanges members;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final int slot;
   private final boolean isShared;
   private final boolean isAlone;
@@ -44,7 +43,7 @@ final class MemberProof {
    */
   MemberProof(
       MemberChanges members,
-      Supplier<WriteIntentBitmap> bitmap,
+      WriteIntentBitmap bitmap,
       int slot,
       boolean isShared,
       boolean isAlone) {
@@ -153,16 +152,16 @@ final class MemberProof {
   /** The slot of a node that has left a trace on all members but not on this disk. */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
-    BitmapGeometry geometry = bitmap.get().geometry();
+    BitmapGeometry geometry = bitmap.geometry();
     if (!found.has(Feature.BITMAP_OFFSET)
         || !Trace.hasRoom(geometry.chunks())
         || disk.blockSizes().minimum() > BitmapPage.BYTES) {
       return Optional.empty();
     }
-    Trace left = bitmap.get().trace();
+    Trace left = bitmap.trace();
     // first, as what a node writes next has come to all members before
     long[] least =
-        closely && isShared ? onAll(member, geometry) : new long[bitmap.get().header().slots()];
+        closely && isShared ? onAll(member, geometry) : new long[bitmap.header().slots()];
     least[slot] = Math.max(least[slot], left.number());
     Optional<Integer> lacking = Optional.empty();
     for (int other = 0; other < least.length && lacking.isEmpty(); other++) {
@@ -172,7 +171,7 @@ final class MemberProof {
     }
     return lacking.filter(_ ->
         !members.isCondemned(member) // else it has missed pages, and that is known
-            && bitmap.get().geometry().equals(geometry));
+            && bitmap.geometry().equals(geometry));
   }
 
   private boolean isOlder(
@@ -194,7 +193,7 @@ final class MemberProof {
    * For each slot the trace that all members have, by one that can be asked at once; 0 for none.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
-    long[] least = new long[bitmap.get().header().slots()];
+    long[] least = new long[bitmap.header().slots()];
     for (Leg leg : members.current().inSync()) {
       Member member = leg.member();
       if (member != judged

@@ -83,6 +83,16 @@ final class MemberSet {
     return true;
   }
 
+  /** Whether a log on disk calls bad what a write has made good. */
+  boolean isAnyMended() {
+    for (Leg leg : inSync) {
+      if (leg.member().isMended()) {
+        return true;
+      }
+    }
+    return false;
+  }
+
   /** Members that take every write and did not in this earlier set. */
   List<Leg> receivingFirst(MemberSet before) {
     return receiving.stream()

@@ -166,7 +166,7 @@ final class MemberWrite {
 
   /** Whether what every member has done may be acknowledged. */
   private boolean isPlain() {
-    return !members.isUnsettled() && !isAnyBad() && !members.isAnyMended();
+    return !members.isUnsettled() && !isAnyBad() && !members.current().isAnyMended();
   }
 
   /** Still inside the gate. */

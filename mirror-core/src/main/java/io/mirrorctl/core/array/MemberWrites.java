@@ -23,7 +23,7 @@ final class MemberWrites {
   private final MemberWrite.Way way;
   private final MemberChanges members;
   private final Consumer<ArrayEvent> events;
-  private final Runnable afterLoss;
+  private volatile Runnable afterLoss = () -> {};
 
   /** How often the last in-sync member may have lost answered writes, and why it last did. */
   private final AtomicLong losses = new AtomicLong();
@@ -40,15 +40,18 @@ final class MemberWrites {
 
   private volatile boolean doubtful;
 
-  /**
-   * @param afterLoss called when the last in-sync member may have lost writes since its last flush,
-   *     before it can be flushed again
-   */
-  MemberWrites(MemberWrite.Way way, Consumer<ArrayEvent> events, Runnable afterLoss) {
+  MemberWrites(MemberWrite.Way way, Consumer<ArrayEvent> events) {
     this.way = way;
     this.members = way.members();
     this.events = events;
-    this.afterLoss = afterLoss;
+  }
+
+  /**
+   * The listener is called when the last in-sync member may have lost writes since its last flush,
+   * before it can be flushed again.
+   */
+  void afterLoss(Runnable listener) {
+    afterLoss = listener;
   }
 
   /**

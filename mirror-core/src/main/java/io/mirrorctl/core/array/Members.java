@@ -22,7 +22,6 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
@@ -38,25 +37,35 @@ public final class Members {
   private static final int MAX_MEMBERS = 8;
 
   private final MemberChanges members;
-  private final MirrorArray array;
+  private final ArrayParts parts;
+  private final ClusterPort cluster;
+  private final RemovedDisks removed;
+  private final ArrayControl control;
   private final DiskPreparation preparation;
   private final DiskReturn returns;
   private final Resizing resizing;
   private final Env env;
-  private final ReentrantLock lock = new ReentrantLock();
 
-  Members(MemberChanges members, MirrorArray array, ClusterPort cluster, Env env) {
-    this.members = members;
-    this.array = array;
-    this.preparation = new DiskPreparation(array, env);
-    this.returns = new DiskReturn(members, array, preparation);
-    this.resizing = new Resizing(members, array, cluster);
-    this.env = env;
+  Members(
+      ArrayParts parts,
+      RemovedDisks removed,
+      ArrayControl control,
+      Checksums checksums,
+      ArrayRedo redo) {
+    this.parts = parts;
+    this.members = parts.members();
+    this.cluster = parts.cluster();
+    this.removed = removed;
+    this.control = control;
+    this.preparation = new DiskPreparation(parts, checksums);
+    this.returns = new DiskReturn(parts, preparation);
+    this.resizing = new Resizing(parts, checksums, redo);
+    this.env = parts.env();
   }
 
   /** Looks whether a change would be refused, without making it. */
   public DryRun dryRun() {
-    return new DryRun(this, preparation, returns, members, array);
+    return new DryRun(this, preparation, returns, parts);
   }
 
   /**
@@ -64,7 +73,7 @@ public final class Members {
    * refused.
    */
   public void fail(String disk) throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     Member member = find(disk).member();
     var failing = new Failing(member);
     if (failing.apply(members.current()) == members.current()) {
@@ -73,12 +82,12 @@ public final class Members {
     checkOthersAnswer(member);
     member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
-    array.watch().hurry(); // clients wait for the change, which asks the others again
+    parts.watch().hurry(); // clients wait for the change, which asks the others again
     try {
-      array.change(failing);
+      members.change(failing);
       failed = true;
     } finally {
-      array.watch().relax();
+      parts.watch().relax();
       if (!failed) {
         member.device().dismiss(null);
       }
@@ -98,7 +107,7 @@ public final class Members {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not answer, and without %s no other disk has all data; if it is %s that is broken, mirrorctl fail %s %s"
-              .formatted(silent, failing.disk(), silent, array.name(), ShellWord.of(silent)));
+              .formatted(silent, failing.disk(), silent, parts.name(), ShellWord.of(silent)));
     }
   }
 
@@ -133,7 +142,7 @@ public final class Members {
 
   private boolean isWell(Member disk) {
     try {
-      array.control().probe(disk.devNumber());
+      control.probe(disk.devNumber());
       return true;
     } catch (IOException e) {
       LOG.log(Level.INFO, "{0}: {1}", disk, e.getMessage());
@@ -167,15 +176,12 @@ public final class Members {
 
   /** Lets go of a faulty member or a spare, on every node; its device is closed. */
   public void remove(String disk) throws IOException {
-    lock.lock();
-    try {
-      array.checkWritable();
+    parts.command(() -> {
+      parts.checkWritable();
       Leg leg = find(disk);
-      array.change(set -> without(set, leg));
-      array.letGo(leg.member());
-    } finally {
-      lock.unlock();
-    }
+      members.change(set -> without(set, leg));
+      removed.letGo(leg.member());
+    });
   }
 
   static MemberSet without(MemberSet set, Leg leg) throws ArrayException {
@@ -203,7 +209,7 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
-    BlockDevice disk = array.watch().guard(device);
+    BlockDevice disk = parts.watch().guard(device);
     Optional<Candidate> former = returns.formerMember(disk);
     if (former.isPresent() && !force) {
       reAdd(disk, patience);
@@ -230,15 +236,12 @@ public final class Members {
    * @param isObsolete asked while no other node can change the set
    */
   void reAdd(String disk, BooleanSupplier isObsolete) throws IOException {
-    lock.lock();
-    try {
-      array.checkWritable();
+    parts.command(() -> {
+      parts.checkWritable();
       Leg leg = findFaulty(disk);
       Candidate same = DiskProof.read(leg.member(), members.current());
       var _ = members.change(returns.step(same, leg.member()), isObsolete);
-    } finally {
-      lock.unlock();
-    }
+    });
   }
 
   /**
@@ -255,11 +258,11 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
-    BlockDevice disk = array.watch().guard(device);
+    BlockDevice disk = parts.watch().guard(device);
     asking(
         patience,
         () -> {
-          array.checkWritable();
+          parts.checkWritable();
           checkUnknown(disk);
           change(disk, returns.step(returns.checkFormerMember(disk), null));
         });
@@ -280,7 +283,7 @@ public final class Members {
     Leg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
     takeIn(
-        array.watch().guard(device),
+        parts.watch().guard(device),
         force,
         patience,
         (set, member) ->
@@ -294,11 +297,11 @@ public final class Members {
 
   private void takeIn(BlockDevice device, boolean force, SearchTime patience, Place place)
       throws IOException {
-    array.checkWritable();
+    parts.checkWritable();
     checkUnknown(device);
     preparation.check(device, force);
     var prepared = new AtomicReference<IncomingDisk>();
-    array.exclusively(() -> {
+    cluster.exclusively(() -> {
       checkUnknown(device); // another node may have taken it in meanwhile
       prepared.set(preparation.prepare(device, force));
     });
@@ -333,20 +336,20 @@ public final class Members {
    */
   private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
-    if (sector <= array.unit().bytes()) {
-      array.change(step);
+    if (sector <= parts.unit().bytes()) {
+      members.change(step);
       return;
     }
-    try (var _ = array.sync().hold();
-        var _ = array.ranges().acquire(new SectorRange(0, Long.MAX_VALUE))) {
-      array.unit().riseTo(sector);
-      array.change(step);
+    try (var _ = parts.syncGate().hold();
+        var _ = parts.ranges().acquire(new SectorRange(0, Long.MAX_VALUE))) {
+      parts.unit().riseTo(sector);
+      members.change(step);
     }
   }
 
   private void takeBack(IncomingDisk announced) {
     try {
-      array.exclusively(() -> {
+      cluster.exclusively(() -> {
         if (members.current().find(announced.member()).isEmpty()) {
           announced.takeBack();
         }
@@ -361,16 +364,11 @@ public final class Members {
   }
 
   /** Makes a change, again and again while a node does not find the disk it is about. */
-  private void asking(SearchTime patience, ClusterPort.Work change) throws IOException {
+  private void asking(SearchTime patience, IoTask change) throws IOException {
     boolean made = false;
     while (!made) {
       try {
-        lock.lock();
-        try {
-          change.run();
-        } finally {
-          lock.unlock();
-        }
+        parts.command(change);
         made = true;
       } catch (RefusedElsewhere e) {
         if (!e.isUnseen()) {
@@ -383,16 +381,13 @@ public final class Members {
 
   /** As {@link #replace(String, BlockDevice, boolean)}, with a spare the array has already. */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
-    lock.lock();
-    try {
-      array.checkWritable();
+    parts.command(() -> {
+      parts.checkWritable();
       Leg old = find(oldDisk);
       checkReplaceable(old, oldDisk);
       Leg with = find(spare);
-      array.change(set -> replacing(set, old, with.member()));
-    } finally {
-      lock.unlock();
-    }
+      members.change(set -> replacing(set, old, with.member()));
+    });
   }
 
   static void checkReplaceable(Leg old, String disk) throws ArrayException {
@@ -439,14 +434,11 @@ public final class Members {
 
   /** Sets how many members the array is to have; spares take new roles. */
   public void growMembers(int count) throws IOException {
-    lock.lock();
-    try {
-      array.checkWritable();
+    parts.command(() -> {
+      parts.checkWritable();
       checkCount(count);
-      array.change(set -> withRaidDisks(set, count));
-    } finally {
-      lock.unlock();
-    }
+      members.change(set -> withRaidDisks(set, count));
+    });
   }
 
   static void checkCount(int count) throws ArrayException {
@@ -490,17 +482,7 @@ public final class Members {
    *     need not be copied
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    exclusively(() -> resizing.resize(sectors, force, assumeClean));
-  }
-
-  /** Runs it while no other call of these goes on. */
-  void exclusively(ClusterPort.Work work) throws IOException {
-    lock.lock();
-    try {
-      work.run();
-    } finally {
-      lock.unlock();
-    }
+    parts.command(() -> resizing.resize(sectors, force, assumeClean));
   }
 
   Resizing resizing() {
@@ -513,7 +495,7 @@ public final class Members {
         MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
             ? Optional.of(s.deviceUuid())
             : Optional.empty();
-    array.checkDeparted(device, own.orElse(null));
+    removed.check(device, own.orElse(null));
     for (Leg leg : members.current().legs()) {
       Member member = leg.member();
       if (member.disk().equals(device.name())) {
@@ -547,7 +529,7 @@ public final class Members {
                 "%s is not in array %s, which has %s"
                     .formatted(
                         disk,
-                        array.name(),
+                        parts.name(),
                         members.current().legs().stream()
                             .map(leg -> leg.member().disk())
                             .toList())));

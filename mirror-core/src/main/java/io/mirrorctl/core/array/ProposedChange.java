@@ -6,7 +6,6 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -21,11 +20,11 @@ import java.util.concurrent.TimeUnit;
  * thread.
  */
 final class ProposedChange {
-  private static final System.Logger LOG = System.getLogger(ProposedChange.class.getName());
 
   /** Shorter than other nodes wait for an answer. */
   private static final long WRITES_END_NANOS = TimeUnit.SECONDS.toNanos(2);
 
+  private final DiskWatch watch;
   private final Env env;
   private final List<Member> incoming = new ArrayList<>();
   private final Set<Integer> leaving = new HashSet<>();
@@ -35,7 +34,8 @@ final class ProposedChange {
 
   private boolean closed;
 
-  ProposedChange(Env env) {
+  ProposedChange(DiskWatch watch, Env env) {
+    this.watch = watch;
     this.env = env;
   }
 
@@ -46,7 +46,7 @@ final class ProposedChange {
    * @throws IOException if it is another disk, does not fit, or cannot be read; it is still the
    *     caller's then
    */
-  void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit, DiskWatch watch)
+  void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
     Candidate candidate = Candidate.read(disk);
     Superblock own = candidate.superblock();
@@ -166,12 +166,6 @@ final class ProposedChange {
   }
 
   private static void close(List<Member> members) {
-    for (Member member : members) {
-      try {
-        member.close();
-      } catch (IOException e) {
-        LOG.log(Level.INFO, "closing {0}: {1}", member, e.getMessage());
-      }
-    }
+    members.forEach(member -> IoTask.closeQuietly(member::close, member.disk()));
   }
 }

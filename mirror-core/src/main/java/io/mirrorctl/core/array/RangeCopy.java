@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -20,7 +19,6 @@ import java.util.Optional;
 import java.util.concurrent.Executor;
 import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
-import java.util.function.Supplier;
 
 /**
  * Copies a range from the member that reads are served from to others (resync and recovery), or
@@ -37,7 +35,7 @@ final class RangeCopy {
   private final ReadRepair repair;
   private final Checksums checksums;
   private final ReadPolicy policy;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final ArrayParts parts;
   private final LateData late;
   private final LargestSector unit;
   private final AlignedBuffers buffers;
@@ -51,7 +49,7 @@ final class RangeCopy {
     this.repair = repair;
     this.checksums = checksums;
     this.policy = parts.options().readPolicy();
-    this.bitmap = parts.bitmap();
+    this.parts = parts;
     this.late = new LateData(parts.cluster().late());
     this.unit = parts.unit();
     this.buffers = parts.buffers();
@@ -282,10 +280,7 @@ final class RangeCopy {
 
   private boolean canLog(Member member) {
     Superblock own = member.superblock();
-    WriteIntentBitmap bits = bitmap.get();
-    return own.has(Feature.CLUSTERED)
-        ? member.allowLog(SlotStorage.area(own, bits.geometry(), bits.header().slots()))
-        : member.logsLacks();
+    return own.has(Feature.CLUSTERED) ? member.allowLog(parts.slotArea(own)) : member.logsLacks();
   }
 
   private static boolean isAlone(MemberSet set, Leg leg) {

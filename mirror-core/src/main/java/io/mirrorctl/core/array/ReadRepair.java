@@ -17,7 +17,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
-import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -33,7 +32,7 @@ final class ReadRepair {
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ClusterPort cluster;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final AlignedBuffers buffers;
   private final ArrayOptions options;
   private final LargestSector unit;
@@ -70,7 +69,7 @@ final class ReadRepair {
         // rewriting beside another node's writes would undo them
         permit.announce(List.of(ClusterPort.Window.of(range)));
         try (var _ = ranges.acquire(range)) {
-          boolean same = !bitmap.get().isAnyNeeded(range); // else a write failed in between
+          boolean same = !bitmap.isAnyNeeded(range); // else a write failed in between
           readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
         }
       } finally {
@@ -304,7 +303,7 @@ final class ReadRepair {
       }
       if (failure != null) {
         // a member that comes back by bitmap lacks it
-        bitmap.get().markNeeded(SectorRange.coveringBytes(offset, good.remaining()));
+        bitmap.markNeeded(SectorRange.coveringBytes(offset, good.remaining()));
         writes.lose(failure);
       }
     }

@@ -9,7 +9,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Predicate;
-import java.util.function.Supplier;
 
 /**
  * Chooses the members that a read goes to: what {@link ReadPolicy} says, of the members that hold
@@ -18,7 +17,7 @@ import java.util.function.Supplier;
 final class ReaderChoice {
   private final MemberChanges members;
   private final RangeLock ranges;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final ReadPolicy policy;
 
   ReaderChoice(ArrayParts parts) {
@@ -119,7 +118,7 @@ final class ReaderChoice {
       return true;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return ranges.isFree(range) && !bitmap.get().isAnyNeeded(range);
+    return ranges.isFree(range) && !bitmap.isAnyNeeded(range);
   }
 
   /**

@@ -1,10 +1,13 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.stream.Stream;
 
 /**
  * Disks that the array has let go of while something that was sent to them was still out: it could
@@ -13,12 +16,30 @@ import java.util.UUID;
 final class RemovedDisks {
   private final List<Member> members = new ArrayList<>();
 
-  synchronized void add(Member member) {
-    members.add(member);
+  /** The disk is no member any more: it is closed. */
+  void letGo(Member member) throws IOException {
+    add(member);
+    member.close();
   }
 
-  synchronized List<Member> all() {
-    return List.copyOf(members);
+  /** The same for a caller that cannot wait until the disk is closed. */
+  void letGoLater(Member member, Executor io) {
+    add(member);
+    io.execute(() -> IoTask.closeQuietly(member::close, member.disk()));
+  }
+
+  private void add(Member member) {
+    synchronized (this) {
+      members.add(member);
+    }
+    member.device().leaveBehind();
+  }
+
+  /** A disk of this set, or a removed one, that what was sent to it may still change. */
+  synchronized Optional<Member> stillOut(MemberSet set) {
+    return Stream.concat(set.legs().stream().map(Leg::member), members.stream())
+        .filter(member -> member.device().stillOut().isPresent())
+        .findFirst();
   }
 
   /**

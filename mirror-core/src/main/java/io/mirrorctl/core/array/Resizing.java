@@ -9,7 +9,6 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 
 /**
@@ -24,18 +23,20 @@ final class Resizing {
       ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
   private final MemberChanges members;
-  private final MirrorArray array;
-  private final ClusterPort cluster;
+  private final ArrayParts parts;
+  private final Checksums checksums;
+  private final ArrayRedo redo;
 
-  Resizing(MemberChanges members, MirrorArray array, ClusterPort cluster) {
-    this.members = members;
-    this.array = array;
-    this.cluster = cluster;
+  Resizing(ArrayParts parts, Checksums checksums, ArrayRedo redo) {
+    this.parts = parts;
+    this.members = parts.members();
+    this.checksums = checksums;
+    this.redo = redo;
   }
 
   /** See {@link Members#largestSize}. */
   long largest() throws IOException {
-    return wholeUnits(array.checksums().largestArray(smallest().sectors()));
+    return wholeUnits(checksums.largestArray(smallest().sectors()));
   }
 
   /** A disk, and how much of an array it has room for. */
@@ -56,42 +57,40 @@ final class Resizing {
   }
 
   private long wholeUnits(long sectors) {
-    long step = Math.max(2, array.unit().sectors());
+    long step = Math.max(2, parts.unit().sectors());
     return sectors / step * step;
   }
 
   /** See {@link Members#growSize}. */
   void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    array.checkWritable();
-    if (array.checksums().kept().isEmpty()) {
+    parts.checkWritable();
+    if (checksums.kept().isEmpty()) {
       resizeNow(sectors, force, assumeClean);
     } else if (check(members.current(), sectors, force).syncSizeSectors()
         != members.current().sizeSectors()) {
-      array.checksums().whileResizing(() -> resizeNow(sectors, force, assumeClean));
+      checksums.whileResizing(() -> resizeNow(sectors, force, assumeClean));
     }
   }
 
   private void resizeNow(long sectors, boolean force, boolean assumeClean) throws IOException {
-    try (var _ = array.sync().hold();
-        ClusterPort.Permit _ = cluster.beginRepair()) { // a resync gives way
-      MemberSet set = members.current();
-      BitmapGeometry next = check(set, sectors, force);
-      if (sectors > set.sizeSectors()) {
-        grow(set, next, assumeClean);
-      } else if (sectors < set.sizeSectors()) {
-        shrink(set, next);
-      }
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while another node copies");
-    }
+    parts
+        .syncGate()
+        .whileNobodyCopies(() -> {
+          MemberSet set = members.current();
+          BitmapGeometry next = check(set, sectors, force);
+          if (sectors > set.sizeSectors()) {
+            grow(set, next, assumeClean);
+          } else if (sectors < set.sizeSectors()) {
+            shrink(set, next);
+          }
+        });
   }
 
   /** Refuses a size that the array cannot have; returns what its bitmap would be like. */
   BitmapGeometry check(MemberSet set, long sectors, boolean force) throws IOException {
     Room smallest = smallest();
-    long largest = wholeUnits(array.checksums().largestArray(smallest.sectors()));
-    array.redo().checkNone();
+    long largest = wholeUnits(checksums.largestArray(smallest.sectors()));
+    redo.checkNone();
     if (sectors > largest) {
       throw ArrayException.failed(
           "%d sectors do not fit: %s".formatted(sectors, wayOut(smallest.leg(), largest)));
@@ -101,12 +100,12 @@ final class Resizing {
           "the array has %d sectors; making it smaller loses what lies behind sector %d; --force does it"
               .formatted(set.sizeSectors(), sectors));
     }
-    if (sectors < (array.checksums().kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
+    if (sectors < (checksums.kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
       throw ArrayException.failed("a size of %d sectors".formatted(sectors));
     }
-    BitmapGeometry next = new BitmapGeometry(sectors, array.bitmap().geometry().chunkBytes());
+    BitmapGeometry next = new BitmapGeometry(sectors, parts.bitmap().geometry().chunkBytes());
     checkBitmapFits(set, next);
-    cluster.checkSize(sectors);
+    parts.cluster().checkSize(sectors);
     return next;
   }
 
@@ -114,9 +113,9 @@ final class Resizing {
     String disk = smallest.member().disk();
     return smallest.state() instanceof MemberState.Spare
         ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s lets go of it"
-            .formatted(disk, largest, array.name())
+            .formatted(disk, largest, parts.name())
         : "%1$s has room for %2$d; mirrorctl replace %3$s %1$s --with DISK puts a larger one in its place"
-            .formatted(disk, largest, array.name());
+            .formatted(disk, largest, parts.name());
   }
 
   private void checkBitmapFits(MemberSet set, BitmapGeometry next) throws ArrayException {
@@ -125,8 +124,8 @@ final class Resizing {
           "a bitmap of %d chunks is not supported; %s"
               .formatted(next.chunks(), largerChunks(next)));
     }
-    if (array.kind() == BitmapKind.NONE
-        || next.strideBytes() == array.bitmap().geometry().strideBytes()) {
+    if (parts.kind() == BitmapKind.NONE
+        || next.strideBytes() == parts.bitmap().geometry().strideBytes()) {
       return;
     }
     for (Leg leg : set.legs()) {
@@ -136,7 +135,7 @@ final class Resizing {
           own.bblogSize() > 0 && own.superOffset() + own.bblogOffset() > area.startSector()
               ? own.superOffset() + own.bblogOffset()
               : own.dataOffset();
-      if (array.kind() == BitmapKind.CLUSTERED || area.range().end() > limit) {
+      if (parts.kind() == BitmapKind.CLUSTERED || area.range().end() > limit) {
         throw ArrayException.failed(
             "the bitmap of %d chunks does not fit before the data of %s; %s"
                 .formatted(next.chunks(), leg.member().disk(), largerChunks(next)));
@@ -156,13 +155,13 @@ final class Resizing {
         || larger.strideBytes() > new BitmapGeometry(now, chunk).strideBytes());
     if (chunk > MemberLayout.MAX_CHUNK_BYTES) {
       return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none does without"
-          .formatted(array.name());
+          .formatted(parts.name());
     }
     return "give it larger chunks before (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
         .formatted(
             size(next.chunkBytes()),
-            array.name(),
-            array.kind() == BitmapKind.CLUSTERED ? "clustered" : "internal",
+            parts.name(),
+            parts.kind() == BitmapKind.CLUSTERED ? "clustered" : "internal",
             size(chunk));
   }
 
@@ -171,10 +170,10 @@ final class Resizing {
   }
 
   private void grow(MemberSet set, BitmapGeometry next, boolean assumeClean) throws IOException {
-    WriteIntentBitmap bitmap = array.bitmap();
+    WriteIntentBitmap bitmap = parts.bitmap();
     boolean grown = false;
     try {
-      array.storage().geometry(next);
+      parts.storage().geometry(next);
       bitmap.resize(next, assumeClean);
       change(set, next);
       grown = true;
@@ -193,7 +192,7 @@ final class Resizing {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
     try {
       bitmap.resize(now, true);
-      array.storage().geometry(now);
+      parts.storage().geometry(now);
     } catch (IOException e) {
       LOG.log(Level.WARNING, "the bitmap keeps another size than the array: {0}", e.getMessage());
     }
@@ -201,22 +200,22 @@ final class Resizing {
 
   /** No write is in flight past the new end, and none that waits gets there any more. */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
-    try (var _ = array.ranges().acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
+    try (var _ = parts.ranges().acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
       change(set, next);
-      array.bitmap().resize(next, true);
-      array.storage().geometry(next);
+      parts.bitmap().resize(next, true);
+      parts.storage().geometry(next);
     }
   }
 
   /** What a dead node had begun may have been brought to its end meanwhile. */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
-    array.change(now -> {
-      boolean covered = array.bitmap().geometry().syncSizeSectors() >= sectors;
+    members.change(now -> {
+      boolean covered = parts.bitmap().geometry().syncSizeSectors() >= sectors;
       if (now.sizeSectors() != before.sizeSectors() || !covered) {
         throw ArrayException.failed("another node has changed the size meanwhile; try again");
       }
-      array.redo().checkNone(); // again, as it may have been taken meanwhile
+      redo.checkNone(); // again, as it may have been taken meanwhile
       return now.withSize(sectors);
     });
   }

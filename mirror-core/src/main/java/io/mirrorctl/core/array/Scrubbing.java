@@ -18,7 +18,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.SortedMap;
 import java.util.TreeMap;
-import java.util.function.Supplier;
 
 /**
  * Compares all in-sync members in a range, with each other and with their checksums, and makes them
@@ -34,7 +33,7 @@ public final class Scrubbing {
   private final ReadRepair repair;
   private final BadBlockRepair badBlocks;
   private final ReadPolicy policy;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final ArrayParts parts;
   private final Checksums checksums;
   private final LargestSector unit;
@@ -257,7 +256,7 @@ public final class Scrubbing {
     Leg source = source(range, images, correction);
     SectorRange differing =
         new SectorRange(mismatches.getFirst().range().start(), mismatches.getLast().range().end());
-    bitmap.get().startWrite(differing);
+    bitmap.startWrite(differing);
     boolean everywhere = false;
     try {
       ByteBuffer good = images.get(source);
@@ -272,7 +271,7 @@ public final class Scrubbing {
       note.run();
       everywhere = true;
     } finally {
-      bitmap.get().endWrite(differing, everywhere);
+      bitmap.endWrite(differing, everywhere);
     }
   }
 
@@ -295,7 +294,7 @@ public final class Scrubbing {
               policy.choose(
                   members.current(),
                   range.startBytes() / ReadPolicy.UNIT_BYTES,
-                  !bitmap.get().isAnyNeeded(range),
+                  !bitmap.isAnyNeeded(range),
                   leg -> images.containsKey(leg) && !members.isCondemned(leg.member()));
         };
     return source.orElseThrow(() ->

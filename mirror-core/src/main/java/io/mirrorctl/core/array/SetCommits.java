@@ -58,7 +58,7 @@ final class SetCommits {
   private final MemberChanges members;
   private final IoGate gate;
   private final ClusterPort cluster;
-  private final Durability durability;
+  private volatile Durability durability;
 
   /** The highest events that any superblock may have; used by one change at a time. */
   private volatile long newestEvents;
@@ -72,12 +72,16 @@ final class SetCommits {
   /** Those of them that read what others have written. */
   private final AtomicInteger readings = new AtomicInteger();
 
-  SetCommits(MemberChanges members, IoGate gate, ClusterPort cluster, Durability durability) {
+  SetCommits(MemberChanges members, IoGate gate, ClusterPort cluster) {
     this.members = members;
     this.gate = gate;
     this.cluster = cluster;
-    this.durability = durability;
     this.newestEvents = members.current().events();
+  }
+
+  /** To be called before the first change. */
+  void writeBy(Durability writer) {
+    durability = writer;
   }
 
   /** A change that failed half-way is taken back: no superblock may still record it. */

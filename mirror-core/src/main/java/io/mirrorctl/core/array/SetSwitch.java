@@ -11,42 +11,35 @@ import java.util.concurrent.Executor;
 
 /** What a change of the member set means for the rest of the array. */
 final class SetSwitch implements SetCommits.Durability {
-  private final MirrorArray array;
+  private final ArrayParts parts;
   private final ClusterPort cluster;
   private final Superblocks superblocks;
-  private final ProposedChange proposed;
   private final Executor io;
 
-  SetSwitch(
-      MirrorArray array,
-      ClusterPort cluster,
-      Superblocks superblocks,
-      ProposedChange proposed,
-      Executor io) {
-    this.array = array;
-    this.cluster = cluster;
-    this.superblocks = superblocks;
-    this.proposed = proposed;
-    this.io = io;
+  SetSwitch(ArrayParts parts) {
+    this.parts = parts;
+    this.cluster = parts.cluster();
+    this.superblocks = parts.superblocks();
+    this.io = parts.env().io();
   }
 
   @Override
   public BitmapGeometry bitmap(long sectors) {
-    return new BitmapGeometry(sectors, array.bitmap().geometry().chunkBytes());
+    return new BitmapGeometry(sectors, parts.bitmap().geometry().chunkBytes());
   }
 
   @Override
   public void prepare(long events) throws IOException {
-    array.bitmap().updateHeader(header -> header.toBuilder().events(events).build());
+    parts.bitmap().updateHeader(header -> header.toBuilder().events(events).build());
   }
 
   @Override
   public List<Legs.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
-    if (array.isReadOnly()) {
+    if (parts.isReadOnly()) {
       return List.of();
     }
-    if (array.kind() == BitmapKind.CLUSTERED) {
-      int slots = array.bitmap().header().slots();
+    if (parts.kind() == BitmapKind.CLUSTERED) {
+      int slots = parts.bitmap().header().slots();
       next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
     }
     List<Legs.Failure> failures = writeSlots(before, next, incomplete);
@@ -58,7 +51,7 @@ final class SetSwitch implements SetCommits.Durability {
 
   @Override
   public List<Legs.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
-    return array.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
+    return parts.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
   }
 
   @Override
@@ -69,16 +62,16 @@ final class SetSwitch implements SetCommits.Durability {
   @Override
   public boolean goesOn(Legs.Failure last) {
     if (!last.isLossOnly()) {
-      array.writes().doubt(last, MemberWrite.Durable.NOTHING);
+      parts.writes().doubt(last, MemberWrite.Durable.NOTHING);
       return false;
     }
-    return !array.writes().lose(last);
+    return !parts.writes().lose(last);
   }
 
   /** At the array's last change. */
   private List<Legs.Failure> changeBitmap(MemberSet next) {
-    Optional<BitmapChange> change = array.stop().bitmapChange();
-    if (change.isEmpty() || superblocks.kind() == array.kind()) {
+    Optional<BitmapChange> change = superblocks.bitmapChange();
+    if (change.isEmpty() || change.get().kind() == parts.kind()) {
       return List.of();
     }
     boolean clean = superblocks.resyncOffset() == Superblock.MAX_SECTOR;
@@ -87,17 +80,17 @@ final class SetSwitch implements SetCommits.Durability {
   }
 
   private List<Legs.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
-    if (array.kind() == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
+    if (parts.kind() == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
       Set<Integer> others = cluster.otherSlots(); // whose nodes write their own
       List<Legs.Failure> failures =
           Legs.run(
               next.receiving(),
               leg ->
-                  array
+                  parts
                       .storage()
                       .resizeVacantSlots(
                           leg.member(),
-                          array.bitmap().header(),
+                          parts.bitmap().header(),
                           bitmap(next.sizeSectors()),
                           others),
               io);
@@ -118,13 +111,13 @@ final class SetSwitch implements SetCommits.Durability {
   }
 
   private void introduce(Member member, Set<Integer> inUse, boolean first) throws IOException {
-    SlotStorage storage = array.storage();
+    SlotStorage storage = parts.storage();
     if (first) {
-      storage.introduce(member, array.bitmap(), Optional.of(inUse));
+      storage.introduce(member, parts.bitmap(), Optional.of(inUse));
     } else {
       // it may have bits that were cleared while nothing was sent to it, and lack others
-      storage.vacate(member, array.bitmap().header(), inUse);
-      member.exclusively(() -> storage.introduce(member, array.bitmap(), Optional.empty()));
+      storage.vacate(member, parts.bitmap().header(), inUse);
+      member.exclusively(() -> storage.introduce(member, parts.bitmap(), Optional.empty()));
     }
   }
 
@@ -133,7 +126,7 @@ final class SetSwitch implements SetCommits.Durability {
     for (Leg leg : after.legs()) {
       MemberState was = before.find(leg.member()).map(Leg::state).orElse(null);
       if (was == null) {
-        array.happened(new ArrayEvent.MemberAdded(leg.member().disk()));
+        parts.happened(new ArrayEvent.MemberAdded(leg.member().disk()));
       }
       boolean sameKind = was != null && leg.state().getClass() == was.getClass();
       if (!sameKind || incomplete.contains(leg.member())) {
@@ -142,17 +135,17 @@ final class SetSwitch implements SetCommits.Durability {
       BadBlocks bad = leg.member().badBlocks();
       boolean hasLacks = !sameKind && leg.isInSync() && !bad.isEmpty();
       if (leg.member().logsLacks() ? hasLacks : bad.settle()) {
-        array.happened(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
+        parts.happened(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
       }
     }
     for (Leg leg : before.legs()) {
       if (!after.has(leg.member().uuid())) {
-        array.happened(new ArrayEvent.MemberRemoved(leg.member().disk()));
+        parts.happened(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }
-    proposed.made(after);
-    array.happened(new ArrayEvent.SuperblocksWritten(after.events()));
-    array.sync().wake();
+    parts.proposed().made(after);
+    parts.happened(new ArrayEvent.SuperblocksWritten(after.events()));
+    parts.syncGate().wake();
   }
 
   private void changed(Leg leg) {
@@ -162,14 +155,14 @@ final class SetSwitch implements SetCommits.Durability {
       case MemberState.Recovering recovering -> {
         if (recovering.byBitmap()
             && !cluster.isShared()) { // else the node that copies does so, of all slots
-          array.bitmap().markDirtyNeeded();
+          parts.bitmap().markDirtyNeeded();
         }
-        array.happened(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));
+        parts.happened(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));
       }
-      case MemberState.InSync _ -> array.happened(new ArrayEvent.MemberInSync(disk));
+      case MemberState.InSync _ -> parts.happened(new ArrayEvent.MemberInSync(disk));
       case MemberState.Faulty faulty -> {
         leg.member().device().leaveBehind();
-        array.happened(new ArrayEvent.MemberFailed(disk, faulty.cause()));
+        parts.happened(new ArrayEvent.MemberFailed(disk, faulty.cause()));
       }
     }
   }

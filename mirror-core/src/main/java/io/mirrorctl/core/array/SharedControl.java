@@ -8,7 +8,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
 import java.time.Duration;
@@ -21,8 +20,6 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.IntConsumer;
-import java.util.function.Supplier;
 
 /** Does what other nodes' messages ask of an array. */
 final class SharedControl implements ArrayControl {
@@ -30,20 +27,14 @@ final class SharedControl implements ArrayControl {
 
   private final MemberChanges members;
   private final IoGate gate;
-  private final SuspendList suspended;
-  private final MemberWrites writes;
-  private final Superblocks superblocks;
   private final SlotStorage storage;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final ProposedChange proposed;
-  private final RangeLock ranges;
-  private final LargestSector unit;
-  private final MirrorArray array;
+  private final ArrayParts parts;
+  private final RemovedDisks removed;
+  private final Checksums checksums;
+  private final ArrayUse use;
   private final RedoTakeover redo;
-  private final IntConsumer adopted;
-  private final Runnable expecting;
-  private final Runnable copyDue;
-  private final Env env;
 
   /** Whether {@link #hold} counts. */
   private final AtomicBoolean held = new AtomicBoolean();
@@ -51,35 +42,22 @@ final class SharedControl implements ArrayControl {
   /** Members that have failed here, as the node knows that has this one's I/O held. */
   private final Set<Integer> told = ConcurrentHashMap.newKeySet();
 
-  /**
-   * @param adopted called with a slot whose node is dead and forgotten
-   * @param expecting called when another node is coming
-   */
   SharedControl(
       ArrayParts parts,
-      Superblocks superblocks,
-      SlotStorage storage,
-      ProposedChange proposed,
-      MirrorArray array,
+      RemovedDisks removed,
+      Checksums checksums,
       RedoTakeover redo,
-      IntConsumer adopted,
-      Runnable expecting) {
+      ArrayUse use) {
+    this.parts = parts;
     this.members = parts.members();
     this.gate = parts.gate();
-    this.suspended = parts.suspended();
-    this.writes = parts.writes();
-    this.superblocks = superblocks;
-    this.storage = storage;
+    this.storage = parts.storage();
     this.bitmap = parts.bitmap();
-    this.proposed = proposed;
-    this.ranges = parts.ranges();
-    this.unit = parts.unit();
-    this.array = array;
+    this.proposed = parts.proposed();
+    this.removed = removed;
+    this.checksums = checksums;
     this.redo = redo;
-    this.adopted = adopted;
-    this.expecting = expecting;
-    this.copyDue = parts.copyDue();
-    this.env = parts.env();
+    this.use = use;
   }
 
   @Override
@@ -112,22 +90,22 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public void attach(int number, UUID device, BlockDevice disk) throws IOException {
-    array.checkDeparted(disk, device);
-    BlockDevice guarded = array.watch().guard(disk);
-    array.expected().add(guarded, device);
-    proposed.attach(number, device, guarded, members.current(), unit.bytes(), array.watch());
+    removed.check(disk, device);
+    BlockDevice guarded = parts.watch().guard(disk);
+    parts.expected().add(guarded, device);
+    proposed.attach(number, device, guarded, members.current(), parts.unit().bytes());
   }
 
   @Override
   public Optional<String> stillOut() {
-    return array.stillOut().map(Member::disk);
+    return removed.stillOut(members.current()).map(Member::disk);
   }
 
   @Override
   public boolean mayChange(UUID device) {
     return leg(device)
         .map(leg -> leg.member().device().stillOut().isPresent())
-        .orElseGet(() -> array.stillOut().isPresent());
+        .orElseGet(() -> removed.stillOut(members.current()).isPresent());
   }
 
   @Override
@@ -144,7 +122,7 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public OptionalInt resize(BitmapGeometry next) throws IOException {
-    BitmapGeometry now = bitmap.get().geometry();
+    BitmapGeometry now = bitmap.geometry();
     if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
       throw ArrayException.failed(
           "the bitmap has chunks of %d bytes here".formatted(now.chunkBytes()));
@@ -156,7 +134,7 @@ final class SharedControl implements ArrayControl {
       }
     }
     if (next.syncSizeSectors() < set.sizeSectors()) {
-      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+      proposed.cut(parts.ranges(), new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
     }
     return OptionalInt.empty();
   }
@@ -194,7 +172,7 @@ final class SharedControl implements ArrayControl {
     try {
       member.exclusively(() -> {
         read(member);
-        storage.writeFirstPage(member, bitmap.get());
+        storage.writeFirstPage(member, bitmap);
       });
     } catch (DeviceException e) {
       if (e.failure() != IoFailure.VOLATILE_LOSS) { // that says nothing against the way to it
@@ -292,7 +270,7 @@ final class SharedControl implements ArrayControl {
   private void awaitAnswers(Member member) {
     try {
       while (member.device().owesAnswers() && !gate.isClosed()) {
-        env.sleep(LOOK_AGAIN);
+        parts.env().sleep(LOOK_AGAIN);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt(); // the node halts
@@ -322,28 +300,27 @@ final class SharedControl implements ArrayControl {
       resizeSlot(next);
     }
     for (Leg leg : next.receivingFirst(before)) {
-      storage.introduce(leg.member(), bitmap.get(), Optional.empty());
+      storage.introduce(leg.member(), bitmap, Optional.empty());
     }
     for (Leg leg : members.commits().adopt(next)) {
       introduceAgain(leg);
     }
-    settlement.losses(next).forEach(writes::lose);
+    settlement.losses(next).forEach(parts.writes()::lose);
     before.legs().stream()
         .map(Leg::member)
         .filter(member -> next.find(member).isEmpty())
-        .forEach(array::letGoLater);
+        .forEach(member -> removed.letGoLater(member, parts.env().io()));
   }
 
   /** It may lack bits that were set while nothing was sent to it. */
   private void introduceAgain(Leg leg) throws IOException {
-    WriteIntentBitmap own = bitmap.get();
     Optional<Legs.Failure> failure =
         Legs.attempt(
             leg,
             one -> {
               one.member().device().takeBack();
               one.member()
-                  .exclusively(() -> storage.introduce(one.member(), own, Optional.empty()));
+                  .exclusively(() -> storage.introduce(one.member(), bitmap, Optional.empty()));
             });
     if (failure.isPresent() && !members.condemn(failure.get())) {
       throw failure.get().cause();
@@ -355,16 +332,15 @@ final class SharedControl implements ArrayControl {
    * false.
    */
   private void resizeSlot(MemberSet next) throws IOException {
-    WriteIntentBitmap own = bitmap.get();
-    var geometry = new BitmapGeometry(next.sizeSectors(), own.geometry().chunkBytes());
+    var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
     storage.geometry(geometry);
-    own.follow(geometry);
+    bitmap.follow(geometry);
     for (Leg leg : next.receiving()) {
       Legs.attempt(
               leg,
               one -> {
                 long _ = one.member().measure(); // its device knows of its new size from here on
-                storage.introduce(one.member(), own, Optional.empty());
+                storage.introduce(one.member(), bitmap, Optional.empty());
               })
           .ifPresent(failure -> {
             boolean _ = members.condemn(failure);
@@ -388,7 +364,7 @@ final class SharedControl implements ArrayControl {
     if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
       return Optional.empty();
     }
-    superblocks.resyncOffset(settlement.resyncOffset());
+    parts.superblocks().resyncOffset(settlement.resyncOffset());
     goBy(settlement, next);
     members.condemnNumbers(failing);
     return Optional.of(members.commits().rewrite());
@@ -401,25 +377,24 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public void suspend(int slot, List<SectorRange> windows) {
-    suspended.suspend(slot, windows);
+    parts.suspended().suspend(slot, windows);
     if (windows.isEmpty()) {
-      copyDue.run();
+      parts.syncGate().wake();
       members.settleLeftOver(); // the node that refused a spare may be gone
     }
   }
 
   @Override
   public void adopt(int slot) throws IOException {
-    WriteIntentBitmap own = bitmap.get();
     try {
-      array.checksums().adopt(slot);
-      storage.load(slot, own);
-      storage.keepEventsCleared(own);
-      own.rewriteAll();
-      storage.clear(slot, own.header());
-      adopted.accept(slot);
+      checksums.adopt(slot);
+      storage.load(slot, bitmap);
+      storage.keepEventsCleared(bitmap);
+      bitmap.rewriteAll();
+      storage.clear(slot, bitmap.header());
+      use.adopted(slot);
     } finally {
-      copyDue.run(); // also if another node has to end this
+      parts.syncGate().wake(); // also if another node has to end this
     }
   }
 
@@ -430,24 +405,23 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public void expect() {
-    expecting.run();
+    use.expecting();
   }
 
   @Override
   public void rewrite(int writer) throws IOException {
-    bitmap.get().rewriteAll();
+    bitmap.rewriteAll();
     if (writer != storage.slot()) {
       return;
     }
     MemberSet set = members.current();
-    for (Legs.Failure failure : superblocks.rewrite(set)) {
+    for (Legs.Failure failure : parts.superblocks().rewrite(set)) {
       boolean _ = members.condemn(failure);
     }
   }
 
   @Override
   public void halt(String reason) {
-    gate.fail(reason);
-    suspended.fail(reason);
+    parts.halt(reason);
   }
 }

@@ -32,32 +32,34 @@ import java.util.Set;
 final class SlotStorage implements BitmapStorage {
   private final MemberWrites writes;
   private final MemberChanges members;
-  private final Legs.LegOperation look;
-  private final ClusterPort.Work beforeFlush;
   private final int slot;
   private final boolean inMemory;
   private volatile BitmapGeometry geometry;
   private volatile boolean ownsAll;
+  private volatile Legs.LegOperation look = _ -> {};
+  private volatile IoTask beforeFlush = () -> {};
 
-  /**
-   * @param look fails if another disk has come in the place of a member
-   * @param beforeFlush writes what else has to be durable before bits are cleared
-   */
   SlotStorage(
       MemberWrites writes,
       MemberChanges members,
-      Legs.LegOperation look,
-      ClusterPort.Work beforeFlush,
       int slot,
       BitmapGeometry geometry,
       boolean inMemory) {
     this.writes = writes;
     this.members = members;
-    this.look = look;
-    this.beforeFlush = beforeFlush;
     this.slot = slot;
     this.geometry = geometry;
     this.inMemory = inMemory;
+  }
+
+  /** The check fails if another disk has come in the place of a member. */
+  void checkDisksBy(Legs.LegOperation check) {
+    look = check;
+  }
+
+  /** The task writes what else has to be durable before bits are cleared. */
+  void beforeFlush(IoTask task) {
+    beforeFlush = task;
   }
 
   /** This node's own. */

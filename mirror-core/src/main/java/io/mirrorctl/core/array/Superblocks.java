@@ -29,6 +29,7 @@ final class Superblocks {
   private final Env env;
   private volatile int logicalBlockSize;
   private volatile BitmapKind kind;
+  private volatile Optional<BitmapChange> bitmapChange = Optional.empty();
   private volatile boolean keepsRedo;
   private volatile Optional<ChecksumArea> checksums = Optional.empty();
 
@@ -44,8 +45,9 @@ final class Superblocks {
     this.env = env;
   }
 
-  BitmapKind kind() {
-    return kind;
+  /** The bitmap that the members have to get before their superblocks are written, if any. */
+  Optional<BitmapChange> bitmapChange() {
+    return bitmapChange;
   }
 
   /** What all superblocks say from now on: see {@link Superblock#keepsRedo}. */
@@ -59,8 +61,9 @@ final class Superblocks {
   }
 
   /** Which bitmap the superblocks record from now on. */
-  void kind(BitmapKind next) {
-    kind = next;
+  void changeBitmap(BitmapChange change) {
+    kind = change.kind();
+    bitmapChange = Optional.of(change);
   }
 
   /** What all superblocks record of the array's own blocks from now on. */

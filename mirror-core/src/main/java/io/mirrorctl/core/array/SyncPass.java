@@ -10,7 +10,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.function.Supplier;
 
 /**
  * Copies from the start of the array to its end what has to be copied between members.
@@ -18,12 +17,12 @@ import java.util.function.Supplier;
  * <p>Threading: one thread.
  */
 public final class SyncPass {
-  private final SyncWork work;
+  private final SyncGate syncGate;
   private final MemberChanges members;
   private final MemberWrites writes;
   private final RangeCopy copy;
   private final Checksums checksums;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
   private final long unitSectors;
   private final MemberSet set;
@@ -44,14 +43,13 @@ public final class SyncPass {
    * @param deaths of nodes, as counted before the set was looked at
    */
   SyncPass(
-      SyncWork work,
       ArrayParts parts,
       RangeCopy copy,
       Checksums checksums,
       MemberSet set,
       long losses,
       long deaths) {
-    this.work = work;
+    this.syncGate = parts.syncGate();
     this.members = parts.members();
     this.writes = parts.writes();
     this.copy = copy;
@@ -73,7 +71,7 @@ public final class SyncPass {
             .min()
             .orElse(Long.MAX_VALUE);
     this.sizeSectors = set.sizeSectors();
-    this.geometry = new BitmapGeometry(sizeSectors, bitmap.get().geometry().chunkBytes());
+    this.geometry = new BitmapGeometry(sizeSectors, bitmap.geometry().chunkBytes());
   }
 
   public SyncWork.Action action() {
@@ -86,7 +84,7 @@ public final class SyncPass {
   public long remainingSectors(long from) {
     long chunkSectors = geometry.chunkSectors();
     long fill = Math.max(0, sizeSectors - Math.max(from, fillFrom));
-    return Math.min(sizeSectors, Math.max(fill, bitmap.get().neededChunks() * chunkSectors));
+    return Math.min(sizeSectors, Math.max(fill, bitmap.neededChunks() * chunkSectors));
   }
 
   /**
@@ -94,7 +92,6 @@ public final class SyncPass {
    * chunk, widened to whole sectors of the members. Closes the chunks that it has passed.
    */
   public Optional<SectorRange> next(long from) {
-    WriteIntentBitmap bits = bitmap.get();
     long at = from;
     if (openChunk >= 0 && at >= geometry.chunkRange(openChunk).end()) {
       closeChunk(true);
@@ -104,7 +101,7 @@ public final class SyncPass {
     }
     long chunk = at / geometry.chunkSectors();
     if (chunk != openChunk) {
-      openNeeded = bits.startSync(chunk);
+      openNeeded = bitmap.startSync(chunk);
       openChunk = chunk;
       if (openNeeded) {
         checksums.forget(geometry.chunkRange(chunk));
@@ -162,7 +159,7 @@ public final class SyncPass {
   private boolean isToCopy(long sector) {
     long chunk = sector / geometry.chunkSectors();
     return sector >= fillFrom
-        || (chunk == openChunk ? openNeeded : bitmap.get().isAnyNeeded(geometry.chunkRange(chunk)));
+        || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
   }
 
   /** Whether this range is the last of its chunk: what follows belongs to another batch. */
@@ -172,7 +169,7 @@ public final class SyncPass {
 
   /** First sector from here that is to be copied if the open chunk is clean; -1 if none. */
   private long firstWanted(long chunk, long at) {
-    OptionalLong needed = bitmap.get().nextNeeded(chunk + 1);
+    OptionalLong needed = bitmap.nextNeeded(chunk + 1);
     long byBitmap =
         needed.isEmpty() || needed.getAsLong() >= geometry.chunks()
             ? Long.MAX_VALUE
@@ -203,7 +200,7 @@ public final class SyncPass {
 
   /** Whether the members are still those with which the pass began. */
   public boolean isCurrent() {
-    return !work.isHeld() && !members.isUnsettled() && sameLegs(members.current());
+    return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
   }
 
   /** A member that lost what was written to it is another one, though its state has its name. */
@@ -276,7 +273,7 @@ public final class SyncPass {
     try {
       return activateIfDone();
     } finally {
-      work.release();
+      syncGate.release();
     }
   }
 
@@ -284,13 +281,13 @@ public final class SyncPass {
     writes.flushReceivers();
     List<Member> filled = set.legs().stream().filter(Leg::isRecovering).map(Leg::member).toList();
     if (filled.isEmpty()) {
-      return bitmap.get().neededChunks() == 0;
+      return bitmap.neededChunks() == 0;
     }
     boolean[] activated = {false};
     members.change(now -> {
       activated[0] =
           sameLegs(now)
-              && bitmap.get().neededChunks() == 0
+              && bitmap.neededChunks() == 0
               && cluster.deaths() == deaths; // else bits came up that were not copied
       return activated[0] ? activate(now, filled) : now;
     });
@@ -300,7 +297,7 @@ public final class SyncPass {
   /** The pass ends before its time; the open chunk stays needed. */
   public void abort() {
     closeChunk(false);
-    work.release();
+    syncGate.release();
   }
 
   /**
@@ -336,7 +333,7 @@ public final class SyncPass {
 
   private void closeChunk(boolean copied) {
     if (openChunk >= 0) {
-      bitmap.get().endSync(openChunk, copied);
+      bitmap.endSync(openChunk, copied);
       openChunk = -1;
     }
   }

@@ -4,10 +4,6 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
-import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Supplier;
 
 /**
  * What has to be copied between the members of an array, and the copying of one range at a time.
@@ -17,7 +13,7 @@ import java.util.function.Supplier;
  * that receives writes; members being recovered get everything above their recovery_offset, or,
  * after a re-add by bitmap, only such chunks.
  *
- * <p>Threading: one thread at a time makes passes; {@link #wake} and {@link #isIdle} are for any.
+ * <p>Threading: one thread at a time makes passes; {@link #isIdle} is for any.
  */
 public final class SyncWork {
 
@@ -34,23 +30,14 @@ public final class SyncWork {
   private final RangeCopy copy;
   private final SlotStorage storage;
   private final Checksums checksums;
-  private final Supplier<WriteIntentBitmap> bitmap;
+  private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
-  private final ReentrantLock lock = new ReentrantLock();
-  private final Condition passEnded = lock.newCondition();
-  private volatile Runnable waker = () -> {};
 
-  /** So many want that no pass is under way; changed under the lock. */
-  private final AtomicInteger holds = new AtomicInteger();
-
-  /** Guarded by the lock. */
-  private boolean passing;
-
-  SyncWork(ArrayParts parts, RangeCopy copy, SlotStorage storage, Checksums checksums) {
+  SyncWork(ArrayParts parts, RangeCopy copy, Checksums checksums) {
     this.parts = parts;
     this.members = parts.members();
     this.copy = copy;
-    this.storage = storage;
+    this.storage = parts.storage();
     this.checksums = checksums;
     this.bitmap = parts.bitmap();
     this.cluster = parts.cluster();
@@ -58,18 +45,14 @@ public final class SyncWork {
 
   /** Called whenever there may be new work. */
   public void onWork(Runnable wake) {
-    waker = wake;
-  }
-
-  void wake() {
-    waker.run();
+    parts.syncGate().onWork(wake);
   }
 
   /** Whether all members are equal and none is being filled. */
   public boolean isIdle() {
     MemberSet set = members.current();
     boolean recovering = set.legs().stream().anyMatch(Leg::isRecovering);
-    return !recovering && (bitmap.get().neededChunks() == 0 || set.inSync().size() < 2);
+    return !recovering && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
   /** Whether a spare may be about to take the place of a lost member, which is work then. */
@@ -90,7 +73,7 @@ public final class SyncWork {
     MemberSet set = members.current();
     List<Leg> recovering = set.legs().stream().filter(Leg::isRecovering).toList();
     boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet
-    if ((recovering.isEmpty() && isIdle()) || tooEarly || !take()) {
+    if ((recovering.isEmpty() && isIdle()) || tooEarly || !parts.syncGate().take()) {
       return Optional.empty();
     }
     boolean begun = false;
@@ -99,10 +82,10 @@ public final class SyncWork {
         gather();
       }
       begun = true;
-      return Optional.of(new SyncPass(this, parts, copy, checksums, set, losses, deaths));
+      return Optional.of(new SyncPass(parts, copy, checksums, set, losses, deaths));
     } finally {
       if (!begun) {
-        release();
+        parts.syncGate().release();
       }
     }
   }
@@ -112,73 +95,22 @@ public final class SyncWork {
    * half written: all bits of all slots.
    */
   private void gather() throws IOException {
-    WriteIntentBitmap own = bitmap.get();
     if (!cluster.isShared()) {
-      storage.writeVacantSlots(own.header());
+      storage.writeVacantSlots(bitmap.header());
     } else {
-      for (int slot = 0; slot < own.header().slots(); slot++) {
+      for (int slot = 0; slot < bitmap.header().slots(); slot++) {
         if (slot != cluster.slot()) { // also of nodes that are joining or leaving
-          storage.load(slot, own);
+          storage.load(slot, bitmap);
         }
       }
-      storage.keepEventsCleared(own);
-      own.markDirtyNeeded();
+      storage.keepEventsCleared(bitmap);
+      bitmap.markDirtyNeeded();
     }
-    own.rewriteAll();
-  }
-
-  private boolean take() {
-    lock.lock();
-    try {
-      passing = holds.get() == 0;
-      return passing;
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  /** The pass has ended. */
-  void release() {
-    lock.lock();
-    try {
-      passing = false;
-      passEnded.signalAll();
-    } finally {
-      lock.unlock();
-    }
+    bitmap.rewriteAll();
   }
 
   /** Whether a change waits for the pass to end, which is not current any more. */
   public boolean isHeld() {
-    return holds.get() > 0;
-  }
-
-  /** Keeps passes from going on until it is closed; returns when none is under way. */
-  Hold hold() {
-    lock.lock();
-    try {
-      holds.incrementAndGet();
-      wake();
-      while (passing) {
-        passEnded.awaitUninterruptibly();
-      }
-    } finally {
-      lock.unlock();
-    }
-    return () -> {
-      lock.lock();
-      try {
-        holds.decrementAndGet();
-      } finally {
-        lock.unlock();
-      }
-      wake();
-    };
-  }
-
-  /** Given back by closing. */
-  interface Hold extends AutoCloseable {
-    @Override
-    void close();
+    return parts.syncGate().isHeld();
   }
 }

@@ -55,7 +55,7 @@ final class Verifier {
   /** Judges by the values that count. */
   Judgement judge(MemberImages copies) throws IOException {
     BlockValues values = lookup.proven(copies.range(), false);
-    if (parts.cluster().isShared() && !copies.contradicting(values).isEmpty()) {
+    if (parts.isShared() && !copies.contradicting(values).isEmpty()) {
       values = lookup.proven(copies.range(), true);
     }
     return new Judgement(values, copies.contradicting(values));
@@ -87,8 +87,7 @@ final class Verifier {
           copies.blocks(leg, block, 1).put(copies.blocks(right, block, 1));
         }
         boolean isCorrected =
-            !parts.options().readOnly()
-                && rewrite(leg.member(), run, copies.blocks(leg, first, count));
+            !parts.isReadOnly() && rewrite(leg.member(), run, copies.blocks(leg, first, count));
         wrongData.found(leg.member().disk(), run, isCorrected);
       }
     }

@@ -59,7 +59,7 @@ final class WrongData {
       }
       lastReported.put(kind, now);
     }
-    parts.events().accept(event);
+    parts.happened(event);
   }
 
   synchronized ImmutableMap<String, Long> byDisk() {

@@ -156,13 +156,13 @@ class AccessInterleavingsTest {
               set,
               gate,
               ClusterPort.singleNode(),
-              new MemberChangesTest.Superblocks(),
               false,
               env(_ -> {})); // it has to wait for the other node's change
+      members.commits().writeBy(new MemberChangesTest.Superblocks());
       var suspended = new SuspendList(true, Ticker.systemTicker());
       var writes =
           new MemberWrites(
-              new MemberWrite.Way(members, gate, suspended, env(Runnable::run)), _ -> {}, () -> {});
+              new MemberWrite.Way(members, gate, suspended, env(Runnable::run)), _ -> {});
       threads.start(
           "write",
           () -> {

@@ -100,7 +100,8 @@ class AtomicWritesTest {
             int writeAndRead = 2;
             Awaitility.await()
                 .atMost(GiveUp.AFTER)
-                .until(() -> array.ranges().size() == writeAndRead || reads.getFirst().isDone());
+                .until(() ->
+                    array.parts().ranges().size() == writeAndRead || reads.getFirst().isDone());
           }
         });
     write(2);

@@ -95,7 +95,8 @@ class ChecksumSchedulesTest {
             array.checksums().kept().orElseThrow().table().note(values);
           };
       var account = new CountedWrite.Account(new AtomicLong(), () -> {}, _ -> {});
-      CountedWrite write = CountedWrite.start(blocks(0, 1), lateNote, array.bitmap(), account);
+      CountedWrite write =
+          CountedWrite.start(blocks(0, 1), lateNote, array.parts().bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
       write.done();
       assertNoneIsCalledWrong(array);
@@ -191,7 +192,7 @@ class ChecksumSchedulesTest {
       store(array);
       assertThat(lost).isTrue();
       assertTrueOnDisks(disks);
-      if (array.memberSet().legs().stream().anyMatch(Leg::isFaulty)) {
+      if (array.parts().members().current().legs().stream().anyMatch(Leg::isFaulty)) {
         array.members().reAdd("disk1");
       }
       CrashBench.copyAll(array);

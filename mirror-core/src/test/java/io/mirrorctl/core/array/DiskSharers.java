@@ -190,7 +190,7 @@ final class DiskSharers implements AutoCloseable {
   void leave(TestNode node) throws IOException {
     node.leaving = true;
     node.close();
-    boolean dirty = node.array().bitmap().dirtyChunks() > 0;
+    boolean dirty = node.array().parts().bitmap().dirtyChunks() > 0;
     synchronized (this) {
       if (view.remove(node.slot()) == null) {
         return;

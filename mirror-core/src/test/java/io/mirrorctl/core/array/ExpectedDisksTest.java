@@ -111,7 +111,7 @@ class ExpectedDisksTest {
   void aSnapshotOfThisRunGetsNothing() throws Exception {
     SimDisk snapshot = copy(remote);
     write(mirror, 0, 3, 4096);
-    mirror.array().bitmap().sweep();
+    mirror.array().parts().bitmap().sweep();
     assertNotUsed(snapshot, "an older state of itself");
   }
 

@@ -93,7 +93,17 @@ class HungDiskTest {
       Future<?> write = writing(mirror, 0, 1);
       await(stuck);
       Awaitility.await()
-          .until(() -> mirror.array().memberSet().inSync().getLast().member().device().isSilent());
+          .until(() ->
+              mirror
+                  .array()
+                  .parts()
+                  .members()
+                  .current()
+                  .inSync()
+                  .getLast()
+                  .member()
+                  .device()
+                  .isSilent());
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
           .hasMessageContaining("disk1 does not answer")
@@ -133,14 +143,15 @@ class HungDiskTest {
         StuckDisk stuck =
             new StuckDisk(
                 late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
-      MemberDevice device = mirror.array().memberSet().inSync().getLast().member().device();
+      MemberDevice device =
+          mirror.array().parts().members().current().inSync().getLast().member().device();
       Future<?> fail =
           clients.submit(() -> {
             mirror.array().members().fail("disk0");
             return null;
           });
       await(stuck);
-      mirror.array().silent(device, "no answer");
+      new SilentDisks(mirror.array().parts()).judge(device, "no answer");
       assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
@@ -217,7 +228,7 @@ class HungDiskTest {
     var looks = new AtomicInteger();
     try (LocalMirror mirror = ArrayRig.assemble(HASTY, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
-      BlockDevice incoming = mirror.array().watch().guard(late);
+      BlockDevice incoming = mirror.array().parts().watch().guard(late);
       MemberChanges.Step step =
           set -> {
             if (looks.incrementAndGet() > 1) { // the first time nothing is held
@@ -225,7 +236,8 @@ class HungDiskTest {
             }
             return set;
           };
-      assertThatThrownBy(() -> mirror.array().change(step)).hasMessageContaining("no answer");
+      assertThatThrownBy(() -> mirror.array().parts().members().change(step))
+          .hasMessageContaining("no answer");
       assertThat(stuck.stuck()).isEqualTo(1);
       write(mirror, 0, 1, 4096);
     }

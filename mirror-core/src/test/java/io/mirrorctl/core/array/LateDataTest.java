@@ -41,8 +41,8 @@ class LateDataTest {
 
   /** What the members hold in the first blocks when they are equal. */
   private String copied(MirrorArray array, SyncThread sync) throws IOException {
-    array.bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
-    array.sync().wake();
+    array.parts().bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
+    array.parts().syncGate().wake();
     await().until(sync::isIdle);
     assertEqualData(disks.get(0), disks.get(1));
     byte[] data = disks.get(0).peek(dataStart(disks.get(0)), 4 * BLOCK);

@@ -40,8 +40,11 @@ class MemberChangesTest {
   }
 
   private MemberChanges members(MemberSet first, Env env) {
-    return new MemberChanges(
-        first, new IoGate(Env.system().ticker()), ClusterPort.singleNode(), superblocks, true, env);
+    var changes =
+        new MemberChanges(
+            first, new IoGate(Env.system().ticker()), ClusterPort.singleNode(), true, env);
+    changes.commits().writeBy(superblocks);
+    return changes;
   }
 
   /** Both in sync. */

@@ -75,11 +75,11 @@ class OlderStatesTest {
     List<SimDisk> disks = array(kind);
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
-    mirror.array().bitmap().sweep();
+    mirror.array().parts().bitmap().sweep();
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     write(mirror, 0, 2, 512);
     mirror.flush();
-    mirror.array().bitmap().sweep();
+    mirror.array().parts().bitmap().sweep();
     assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
   }
 
@@ -90,7 +90,7 @@ class OlderStatesTest {
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
     mirror.array().clearIdleBits();
-    mirror.array().bitmap().sweep();
+    mirror.array().parts().bitmap().sweep();
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     write(mirror, 0, 2, 512);
     assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
@@ -191,11 +191,11 @@ class OlderStatesTest {
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 2, 512);
       for (int pass = 0; pass < 4; pass++) {
-        mirror.array().bitmap().sweep();
+        mirror.array().parts().bitmap().sweep();
       }
       disks.forEach(SimDisk::clearLog);
       for (int pass = 0; pass < 4; pass++) {
-        mirror.array().bitmap().sweep();
+        mirror.array().parts().bitmap().sweep();
       }
       assertThat(disks.getFirst().count(SimOperation.Kind.WRITE)).isZero();
       assertThat(disks.getFirst().count(SimOperation.Kind.FLUSH)).isZero();

@@ -88,7 +88,7 @@ class PlantedChecksumBugsTest {
                 "C6",
                 "pages are made and written while a role is vacant",
                 "array/ChecksumKeeper",
-                "&& isClearable.getAsBoolean()",
+                "&& parts.storage().clearableAtEvents().isPresent()",
                 ""),
             "ChecksumSchedulesTest#noValueIsMadeWhileAMemberIsAway",
             "disk1"),

@@ -180,7 +180,7 @@ class SharedChecksumsTest {
     assertThat(overtaken).isTrue();
     CrashBench.copyAll(two);
     two.clearIdleBits();
-    assertThat(two.bitmap().dirtyChunks()).isZero();
+    assertThat(two.parts().bitmap().dirtyChunks()).isZero();
     assertTrueOnDisks(disks);
   }
 

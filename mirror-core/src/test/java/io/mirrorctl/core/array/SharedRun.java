@@ -329,7 +329,7 @@ final class SharedRun {
     for (int disk = 0; disk < disks.size(); disk++) {
       for (TestNode each : cluster.nodes()) {
         if (each.disk(disk).heals()) {
-          each.array().sync().wake(); // else it rests after a pass that failed
+          each.array().parts().syncGate().wake(); // else it rests after a pass that failed
         }
       }
     }

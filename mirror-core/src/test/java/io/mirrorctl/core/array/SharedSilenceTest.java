@@ -69,7 +69,9 @@ class SharedSilenceTest {
         stop.go();
       }
     });
-    one.array().silent(one.array().memberSet().inSync().getLast().member().device(), "test");
+    new SilentDisks(one.array().parts())
+        .judge(
+            one.array().parts().members().current().inSync().getLast().member().device(), "test");
     return write;
   }
 
@@ -136,16 +138,19 @@ class SharedSilenceTest {
 
   @Test
   void onlyTheLastDiskGetsExtraTimeAndOnlyWhileNoOtherNodeWaits() throws Exception {
-    var last = one.array().memberSet().inSync().getFirst().member().device();
+    var last = one.array().parts().members().current().inSync().getFirst().member().device();
     finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
     assertThat(one.disk(1).wasHurried()).isTrue();
 
-    one.array().change(set -> set); // after the change that has failed the other disk
-    one.array().silent(last, "test");
+    one.array()
+        .parts()
+        .members()
+        .change(set -> set); // after the change that has failed the other disk
+    new SilentDisks(one.array().parts()).judge(last, "test");
     assertThat(one.disk(0).wasHurried()).isFalse();
 
     one.control().hold(Set.of(), false);
-    one.array().silent(last, "test");
+    new SilentDisks(one.array().parts()).judge(last, "test");
     one.control().resume();
     assertThat(one.disk(0).wasHurried()).isTrue();
   }

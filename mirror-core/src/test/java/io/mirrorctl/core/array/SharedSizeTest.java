@@ -104,7 +104,7 @@ class SharedSizeTest {
       size(one, SMALL);
       one.array().members().growSize(full, false, true);
       assertSize(cluster, full);
-      assertThat(one.array().bitmap().neededChunks()).isZero();
+      assertThat(one.array().parts().bitmap().neededChunks()).isZero();
       assertClean(cluster, disks);
     }
   }

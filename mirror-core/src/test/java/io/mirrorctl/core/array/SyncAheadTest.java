@@ -74,10 +74,11 @@ class SyncAheadTest {
   }
 
   private void needSome(MirrorArray array) throws IOException {
-    long size = array.memberSet().sizeSectors();
+    long size = array.parts().members().current().sizeSectors();
     for (int n = random.nextInt(12); n > 0; n--) {
       long start = random.nextLong(size);
       array
+          .parts()
           .bitmap()
           .markNeeded(new SectorRange(start, Math.min(size, start + 1 + random.nextInt(40))));
     }
@@ -103,7 +104,8 @@ class SyncAheadTest {
       next = pass.next(range.end());
     }
     assertThat(copied).as("seed %d", seed).isEqualTo(expected);
-    assertThat(ahead(pass, array.memberSet().sizeSectors())).isEqualTo(new BitSet());
+    assertThat(ahead(pass, array.parts().members().current().sizeSectors()))
+        .isEqualTo(new BitSet());
     pass.abort();
   }
 

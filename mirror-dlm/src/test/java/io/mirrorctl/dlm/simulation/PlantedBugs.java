@@ -28,8 +28,8 @@ final class PlantedBugs {
                   "A2",
                   "what is written while a member is away leaves no bit",
                   "core/array/ArrayData",
-                  "CountedWrite.start(range, note, bitmap.get(), account);",
-                  "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap.get(), account);")
+                  "CountedWrite.start(range, note, bitmap, account);",
+                  "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap, account);")
               .with(
                   "core/array/ArrayData", ".write(write.range(), durable", ".write(range, durable"),
           bug(
@@ -83,8 +83,8 @@ final class PlantedBugs {
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
               "core/array/SharedControl",
-              "own.rewriteAll(); storage.clear(slot, own.header());",
-              "storage.clear(slot, own.header());"),
+              "bitmap.rewriteAll(); storage.clear(slot, bitmap.header());",
+              "storage.clear(slot, bitmap.header());"),
           bug(
                   "T2",
                   "the end of one node's window opens those of all",
@@ -186,7 +186,7 @@ final class PlantedBugs {
               "R11",
               "the last in-sync member is failed too",
               "core/array/MemberChanges",
-              "if (leg.isInSync() && isLast) { cluster.allFailed(); return false; }",
+              "if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) { cluster.allFailed(); return false; }",
               ""),
           bug(
                   "R12",
@@ -287,7 +287,7 @@ final class PlantedBugs {
                   "dirty",
                   "a member is in sync though chunks became dirty while it was filled",
                   "core/array/SyncPass",
-                  "sameLegs(now) && bitmap.get().neededChunks() == 0",
+                  "sameLegs(now) && bitmap.neededChunks() == 0",
                   "sameLegs(now)")
               .harmlessAs(
                   "no harm alone: a write that missed a member, or a death, keeps it out as well"),
