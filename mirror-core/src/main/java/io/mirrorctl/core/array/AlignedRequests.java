@@ -92,18 +92,15 @@ final class AlignedRequests {
   /** Reads the sectors that are written in part, so that all are written whole. */
   private void writeAround(long offset, ByteBuffer from, Set<WriteOption> durability)
       throws IOException {
-    try (var _ = ranges.acquire(blocks(offset, from.remaining()))) {
-      long start = data.alignDown(offset);
-      int span = (int) (data.alignUp(offset + from.remaining()) - start);
-      ByteBuffer around = buffers.acquire(span);
-      try {
-        data.read(start, around, true);
-        around.position((int) (offset - start)).put(from);
-        data.writeHeld(start, around.position(0).limit(span), durability);
-      } finally {
-        buffers.release(around);
-      }
-    }
+    boolean _ =
+        rewrite(
+            offset,
+            from.remaining(),
+            held -> {
+              held.put(from);
+              return true;
+            },
+            durability);
   }
 
   /** All sectors that it touches, however large they are when the range is there. */
@@ -124,9 +121,12 @@ final class AlignedRequests {
   boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
       throws IOException {
     data.checkRequest(offset, length);
-    if (length == 0) {
-      return false;
-    }
+    return length > 0 && rewrite(offset, length, update, durability(options));
+  }
+
+  private boolean rewrite(
+      long offset, int length, BlockDevice.Update update, Set<WriteOption> durability)
+      throws IOException {
     try (var _ = ranges.acquire(blocks(offset, length))) {
       long start = data.alignDown(offset);
       int span = (int) (data.alignUp(offset + length) - start);
@@ -135,7 +135,7 @@ final class AlignedRequests {
         data.read(start, around, true);
         boolean written = update.apply(around.slice((int) (offset - start), length));
         if (written) {
-          data.writeHeld(start, around.position(0).limit(span), durability(options));
+          data.writeHeld(start, around.position(0).limit(span), durability);
         }
         return written;
       } finally {

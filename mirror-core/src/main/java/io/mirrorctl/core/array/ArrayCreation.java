@@ -21,7 +21,6 @@ import io.mirrorctl.core.format.ForeignData;
 import io.mirrorctl.core.format.LaterOwner;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockErasure;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -35,7 +34,7 @@ import java.util.UUID;
  * does what was planned.
  */
 public final class ArrayCreation {
-  private static final int MAX_MEMBERS = 8;
+
   private static final int DAEMON_SLEEP_SECONDS = 5;
   private static final int MAX_SET_NAME_BYTES = 31;
   private static final int MAX_CLUSTER_NAME_BYTES = 63;
@@ -204,8 +203,8 @@ public final class ArrayCreation {
 
   /** Looks whether the array can be made. */
   public static ArrayCreation plan(Request request, Env env) throws IOException {
-    if (request.members().isEmpty() || request.raidDisks() > MAX_MEMBERS) {
-      throw ArrayException.failed("an array has 1 to %d members".formatted(MAX_MEMBERS));
+    if (request.members().isEmpty() || request.raidDisks() > MemberSet.MAX_MEMBERS) {
+      throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
     }
     checkName("array name", request.setName(), MAX_SET_NAME_BYTES);
     checkName("cluster name", request.clusterName(), MAX_CLUSTER_NAME_BYTES);
@@ -343,12 +342,7 @@ public final class ArrayCreation {
     }
     long now = Superblock.toRawTime(env.wallClock().instant()); // one: members must agree on ctime
     for (int number = 0; number < disks.size(); number++) {
-      disks
-          .get(number)
-          .write(
-              Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES,
-              SuperblockCodec.encode(superblock(number, now)),
-              WriteOption.ONLY_DURABLE);
+      Superblocks.store(disks.get(number), superblock(number, now));
     }
   }
 
@@ -391,13 +385,7 @@ public final class ArrayCreation {
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
-      for (int slot = 0; slot < layout.slots(); slot++) {
-        if (slot == 0 && !request.assumeClean()) {
-          EmptySlot.writeAllDirty(disk, area.get(), slot, header(layout));
-        } else {
-          EmptySlot.write(disk, area.get(), slot, header(layout));
-        }
-      }
+      EmptySlot.writeAll(disk, area.get(), header(layout), request.assumeClean());
     }
     Optional<ClaimArea> claims = layout.claimArea();
     if (claims.isPresent() && ClaimArea.fits(disk)) {

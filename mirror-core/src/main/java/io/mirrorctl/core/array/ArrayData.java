@@ -327,35 +327,19 @@ final class ArrayData {
   void goOnWriting(long offset, ByteBuffer from, boolean durable) throws IOException {
     change(
         insideArray(offset, from.remaining(), wholeBytes()),
-        durable ? MemberWrite.Durable.ITSELF : MemberWrite.Durable.NOTHING,
+        MemberWrite.Durable.of(durable),
         checksums.writing(offset, from),
         new Legs.Write(offset, from, durable));
   }
 
   /** Writes zeroes from the first offset up to the other, in blocks of any member. */
   void writeZeroes(long start, long end, Set<WriteOption> options) throws IOException {
-    inPieces(
-        start,
-        end,
-        PIECE_BYTES,
-        (at, piece) -> {
-          try (var _ = ranges.acquire(SectorRange.coveringBytes(at, piece))) {
-            zero(at, piece, options, leg -> leg.member().writeZeroes(at, piece, options));
-          }
-        });
+    zero(start, end, options, Member::writeZeroes);
   }
 
   /** Discards from the first offset up to the other, which then reads as zeroes. */
   void discard(long start, long end, Set<WriteOption> durability) throws IOException {
-    inPieces(
-        start,
-        end,
-        PIECE_BYTES,
-        (at, piece) -> {
-          try (var _ = ranges.acquire(SectorRange.coveringBytes(at, piece))) {
-            zero(at, piece, durability, leg -> leg.member().discard(at, piece, durability));
-          }
-        });
+    zero(start, end, durability, Member::discard);
   }
 
   void flush() throws IOException {
@@ -389,10 +373,23 @@ final class ArrayData {
     }
   }
 
-  private void zero(long offset, long length, Set<WriteOption> options, Legs.LegOperation operation)
+  private interface Zeroing {
+    void on(Member member, long offset, long length, Set<WriteOption> options) throws IOException;
+  }
+
+  private void zero(long start, long end, Set<WriteOption> options, Zeroing how)
       throws IOException {
-    Runnable note = checksums.zeroing(SectorRange.coveringBytes(offset, length));
-    change(offset, length, options, note, operation);
+    inPieces(
+        start,
+        end,
+        PIECE_BYTES,
+        (at, piece) -> {
+          SectorRange range = SectorRange.coveringBytes(at, piece);
+          try (var _ = ranges.acquire(range)) {
+            Runnable note = checksums.zeroing(range);
+            change(at, piece, options, note, leg -> how.on(leg.member(), at, piece, options));
+          }
+        });
   }
 
   /** The range is held by the caller. */
@@ -406,9 +403,7 @@ final class ArrayData {
     checkNotStopping();
     change(
         insideArray(offset, length, sizeBytes()),
-        options.contains(WriteOption.DURABLE)
-            ? MemberWrite.Durable.ITSELF
-            : MemberWrite.Durable.NOTHING,
+        MemberWrite.Durable.of(options.contains(WriteOption.DURABLE)),
         note,
         operation);
   }

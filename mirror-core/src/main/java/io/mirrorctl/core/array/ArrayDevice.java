@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.core.array.RedoReplay.CutOffWrite;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;

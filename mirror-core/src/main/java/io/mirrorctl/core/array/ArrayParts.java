@@ -5,10 +5,12 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.locks.ReentrantLock;
@@ -130,6 +132,12 @@ record ArrayParts(
   /** Where the bitmap's slots lie beside this superblock, at the size that they have now. */
   BitmapArea slotArea(Superblock own) {
     return SlotStorage.area(own, bitmap.geometry(), bitmap.header().slots());
+  }
+
+  /** Where a member of a clustered array records which nodes use it; empty if it has no room. */
+  Optional<ClaimArea> claimArea(Member member) {
+    Superblock own = member.superblock();
+    return ClaimArea.fits(member.device()) ? ClaimArea.of(own, slotArea(own)) : Optional.empty();
   }
 
   /** Runs an operator's command while no other one runs. */

@@ -57,10 +57,8 @@ final class ArrayStop {
   /** Throws if the array could not have blocks of this size. */
   void checkLogicalBlockSize(int bytes) throws IOException {
     parts.checkWritable();
-    for (Leg leg : members.current().legs()) {
-      if (!leg.isFaulty()) {
-        ArrayCreation.checkLogicalBlockSize(leg.member().device(), bytes);
-      }
+    for (Leg leg : members.current().notFaulty()) {
+      ArrayCreation.checkLogicalBlockSize(leg.member().device(), bytes);
     }
   }
 
@@ -68,7 +66,7 @@ final class ArrayStop {
     parts.checkWritable();
     checksums.checkNone();
     MemberSet set = members.current();
-    if (parts.bitmap().neededChunks() > 0 || set.legs().stream().anyMatch(Leg::isRecovering)) {
+    if (parts.bitmap().neededChunks() > 0 || !set.recovering().isEmpty()) {
       throw ArrayException.failed(
           "data is being copied between its members; wait until it is done");
     }

@@ -6,13 +6,13 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumCodec;
-import io.mirrorctl.core.format.ClaimArea;
-import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.ClaimOwner;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
 /**
@@ -78,20 +78,7 @@ final class ArrayUse {
         cluster.isShared()
             ? cluster.claimant()
             : options.claimedBy().map(name -> new LoneClaimant(name, env, this::halt));
-    return claimant.map(of ->
-        new OwnershipClaims(
-            () -> members.current().legs(),
-            this::claimArea,
-            parts.uuid(),
-            cluster.slot(),
-            of,
-            leg -> parts.expected().check(leg, ExpectedDisks.Look.CLOSE),
-            env));
-  }
-
-  private Optional<ClaimArea> claimArea(Member member) {
-    Superblock own = member.superblock();
-    return ClaimArea.of(own, parts.slotArea(own));
+    return claimant.map(of -> new OwnershipClaims(parts, of));
   }
 
   /** Only for an array that no cluster halts. */
@@ -171,9 +158,7 @@ final class ArrayUse {
   private void claim(OwnershipClaims own) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
-      new OthersDisks(
-              this::claimArea, parts.uuid(), cluster, cluster.claimant().orElseThrow(), parts.env())
-          .check(members.current().legs());
+      new OthersDisks(parts).check();
     }
     List<String> told = own.take(alone, options.force());
     notices = notices.and(told);
@@ -259,5 +244,31 @@ final class ArrayUse {
   /** Whether it has ended with all that clients had written on stable storage. */
   boolean hasKeptAll() {
     return keptAll;
+  }
+
+  /** A node that has a clustered array for itself. */
+  private static final class LoneClaimant implements ClusterPort.Claimant {
+    private final ClaimOwner owner;
+    private final Consumer<String> overruled;
+
+    LoneClaimant(String node, Env env, Consumer<String> overruled) {
+      this.owner = ClaimOwner.alone(env.randomUuid(), node);
+      this.overruled = overruled;
+    }
+
+    @Override
+    public ClaimOwner owner() {
+      return owner;
+    }
+
+    @Override
+    public long epoch() {
+      return 0;
+    }
+
+    @Override
+    public void overruled(String reason) {
+      overruled.accept(reason);
+    }
   }
 }

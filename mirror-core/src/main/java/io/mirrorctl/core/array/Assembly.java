@@ -26,7 +26,6 @@ import java.util.function.IntPredicate;
  * copy, one too few costs data.
  */
 final class Assembly {
-  private static final int MAX_MEMBERS = 8;
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
 
   private final Lineup lineup;
@@ -91,10 +90,10 @@ final class Assembly {
     AssemblyPlan own = alone && options.force() ? Lineup.fillTaken(told) : told;
     AssemblyPlan plan = alone ? traces.judge(own) : own;
     Superblock freshest = plan.freshest();
-    if (freshest.raidDisks() > MAX_MEMBERS) {
+    if (freshest.raidDisks() > MemberSet.MAX_MEMBERS) {
       throw ArrayException.failed(
           "the array has %d members, more than %d are not supported"
-              .formatted(freshest.raidDisks(), MAX_MEMBERS));
+              .formatted(freshest.raidDisks(), MemberSet.MAX_MEMBERS));
     }
     BitmapKind kind = kind(plan);
     if (port.isShared() && kind != BitmapKind.CLUSTERED) {

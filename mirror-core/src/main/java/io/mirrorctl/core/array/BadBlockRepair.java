@@ -79,10 +79,8 @@ final class BadBlockRepair {
       data.flip();
       gate.enter();
       try {
-        boolean inUse =
-            members.current().find(leg.member()).filter(Leg::isInSync).isPresent()
-                && !members.isCondemned(leg.member());
-        return inUse && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data, again)).isEmpty();
+        return members.readable(leg.member()).isPresent()
+            && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data, again)).isEmpty();
       } finally {
         gate.exit();
       }

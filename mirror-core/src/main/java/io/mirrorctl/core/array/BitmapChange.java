@@ -89,14 +89,7 @@ final class BitmapChange {
       return;
     }
     BlockDevice device = member.device();
-    BitmapHeader header = header(own, set.events());
-    for (int slot = 0; slot < next.slots(); slot++) {
-      if (slot == 0 && !clean) {
-        EmptySlot.writeAllDirty(device, area(own), slot, header);
-      } else {
-        EmptySlot.write(device, area(own), slot, header);
-      }
-    }
+    EmptySlot.writeAll(device, area(own), header(own, set.events()), clean);
     Superblock.Builder told = own.toBuilder().bitmapOffset(MemberLayout.BITMAP_OFFSET);
     if (isOverLog(own)) {
       told.bblogSize(0).bblogOffset(0);

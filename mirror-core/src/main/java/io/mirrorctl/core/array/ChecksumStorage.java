@@ -153,6 +153,7 @@ final class ChecksumStorage {
         read(
             _ -> area.marksAt(slot, index),
             1,
+            false,
             images ->
                 blocksAt(images, 0).stream()
                     .flatMap(copy ->
@@ -213,6 +214,7 @@ final class ChecksumStorage {
                     .pageOffsetBytes(slot, page)
                 - member.superblock().dataOffset() * SectorRange.SECTOR_BYTES,
         (int) ((headerBits + last) / pageBits - page + 1),
+        false,
         images -> {
           var dirty = new BitSet();
           for (Optional<ByteBuffer> image : images) {
@@ -231,12 +233,6 @@ final class ChecksumStorage {
     return images.stream()
         .map(image -> image.map(all -> all.slice(i * BLOCK_BYTES, BLOCK_BYTES)))
         .toList();
-  }
-
-  private <T> T read(
-      Function<Member, Long> place, int count, Function<List<Optional<ByteBuffer>>, T> use)
-      throws IOException {
-    return read(place, count, false, use);
   }
 
   /**
@@ -263,7 +259,7 @@ final class ChecksumStorage {
             failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
         if (failure == null) {
           copies.add(Optional.of(images.get(leg)));
-        } else if (!(failure.cause() instanceof LateException) && isOfPlace(failure)) {
+        } else if (!(failure.cause() instanceof LateException) && failure.isOfMedium()) {
           copies.add(Optional.empty());
         } else if (!(failure.cause() instanceof LateException) && !parts.writes().lose(failure)) {
           gone = Optional.of(failure.cause());
@@ -286,10 +282,10 @@ final class ChecksumStorage {
       throws IOException {
     parts.gate().enter();
     try {
-      for (Leg leg : parts.members().current().inSync()) {
+      for (Leg leg : parts.members().readable()) {
         Member member = leg.member();
         boolean isSlow = member.isWriteMostly() || member.device().isLagging();
-        if (!parts.members().isCondemned(member) && !(quickly && isSlow)) {
+        if (!(quickly && isSlow)) {
           images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
         }
       }
@@ -301,11 +297,6 @@ final class ChecksumStorage {
     } finally {
       parts.gate().exit();
     }
-  }
-
-  private static boolean isOfPlace(Legs.Failure failure) {
-    IoFailure kind = DeviceException.kindOf(failure.cause());
-    return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
   }
 
   private interface Encoder {

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static io.mirrorctl.core.format.ChecksumArea.MOST_VALUES;
 
 import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.Verifier.WrongData;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;

@@ -6,6 +6,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.array.Condemned.Verdict;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.util.LinkedHashMap;
 import java.util.Map;
@@ -128,5 +129,128 @@ final class Condemned {
       verdict.acknowledgeLoss(member);
     }
     return lossRecorded;
+  }
+
+  /**
+   * What becomes of a member that failed.
+   *
+   * @param next its state, unless it {@linkplain #stays stays}
+   * @param bad what it does not hold of the array, if it stays in sync but for that; else empty
+   * @param recordedElsewhere another node records it
+   */
+  record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Doubt doubt) {
+
+    /** Whether others may reach a member that failed on this node. */
+    enum Doubt {
+      NONE,
+      /** Nobody has looked yet. */
+      UNKNOWN,
+      /** The same, and nothing speaks against the member but that it did not answer. */
+      SILENT
+    }
+
+    static Verdict of(MemberState next) {
+      return new Verdict(next, BadBlockLog.EMPTY, false, Doubt.NONE);
+    }
+
+    /** What a member becomes by a failure: a device that only lost unflushed writes is kept. */
+    static MemberState stateAfter(Legs.Failure failure) {
+      if (!failure.isLossOnly()) {
+        return new MemberState.Faulty(failure.cause().getMessage());
+      }
+      return switch (failure.leg().state()) {
+        case MemberState.InSync _ -> new MemberState.Recovering(0, true, false);
+        case MemberState.Recovering r ->
+            new MemberState.Recovering(0, r.byBitmap(), r.replacement());
+        case MemberState.Spare spare -> spare;
+        case MemberState.Faulty faulty -> faulty;
+      };
+    }
+
+    Verdict withBad(BadBlockLog more) {
+      return new Verdict(next, bad.with(more), recordedElsewhere, doubt);
+    }
+
+    Verdict confirmed() {
+      return new Verdict(next, bad, recordedElsewhere, Doubt.NONE);
+    }
+
+    /** Whether others may be well with it. */
+    boolean isSuspect() {
+      return doubt != Doubt.NONE;
+    }
+
+    /** Whether it goes on as before, but for what it logs as bad. */
+    boolean stays() {
+      return !bad.isEmpty();
+    }
+
+    /** Whether it is out for all nodes, or about to be. */
+    boolean isFinal() {
+      return !stays() && !isSuspect();
+    }
+
+    /** Whether it goes on without writes that it had answered. */
+    boolean isIncomplete() {
+      return !stays() && next.receives();
+    }
+
+    /** Only when no read that chose this member before is in flight any more. */
+    void acknowledgeLoss(Member member) {
+      if (!stays() && !(next instanceof MemberState.Faulty)) {
+        member.device().acknowledgeLoss();
+      }
+    }
+  }
+
+  /** Members that failed, with what becomes of them: what one change records. */
+  record Losses(ImmutableMap<Member, Verdict> verdicts) {
+
+    /** The set as it is when they are recorded. */
+    MemberSet appliedTo(MemberSet set) {
+      if (verdicts.isEmpty()) {
+        return set;
+      }
+      return set.withLegs(
+          set.legs().stream()
+              .map(leg -> {
+                Verdict verdict = verdicts.get(leg.member());
+                return verdict == null || verdict.stays() ? leg : leg.with(verdict.next());
+              })
+              .collect(toImmutableList()));
+    }
+
+    /** Members that lost writes which they had answered, and go on. */
+    ImmutableSet<Member> incomplete() {
+      return verdicts.entrySet().stream()
+          .filter(entry -> entry.getValue().isIncomplete())
+          .map(Map.Entry::getKey)
+          .collect(toImmutableSet());
+    }
+
+    /**
+     * What is bad on all members of the next set is bad on none: a client that writes there finds
+     * out, and its client gets the error.
+     */
+    void logBadBlocks(MemberSet next) {
+      for (Leg leg : next.legs()) {
+        Member member = leg.member();
+        if (member.logsBadBlocks()) {
+          member.badBlocks().begin(member.superblock());
+        }
+      }
+      verdicts.forEach((member, verdict) -> {
+        if (verdict.stays() && member.canLog(verdict.bad())) {
+          boolean isFilled = next.find(member).filter(Leg::isRecovering).isPresent();
+          BadBlockLog lost = isFilled ? BadBlockLog.EMPTY : next.lost(verdict.bad(), member);
+          member.log(verdict.bad().without(lost));
+        }
+      });
+    }
+
+    /** Only when no read that chose one of them before is in flight any more. */
+    void acknowledge() {
+      verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));
+    }
   }
 }

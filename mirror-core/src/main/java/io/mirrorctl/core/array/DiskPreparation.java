@@ -17,7 +17,6 @@ import io.mirrorctl.core.format.ForeignData;
 import io.mirrorctl.core.format.LaterOwner;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockRead;
 import java.io.IOException;
 import java.util.List;
@@ -62,8 +61,7 @@ final class DiskPreparation {
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
         && IncomingDisk.isAnnouncement(s)
-        && s.setUuid()
-            .equals(parts.members().current().inSync().getFirst().member().superblock().setUuid());
+        && s.setUuid().equals(parts.uuid());
   }
 
   /**
@@ -75,7 +73,7 @@ final class DiskPreparation {
   IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
     MemberSet set = parts.members().current();
     checkFree(device, force);
-    Superblock like = set.inSync().getFirst().member().superblock();
+    Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
     if (force) { // Linux would go by an older superblock at its end, which no data may reach
       LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
@@ -116,10 +114,7 @@ final class DiskPreparation {
 
   /** Refuses a disk that is too small, or has too large sectors. */
   void checkRoom(BlockDevice device) throws ArrayException {
-    long _ =
-        checkRoom(
-            device,
-            parts.members().current().inSync().getFirst().member().superblock().dataOffset());
+    long _ = checkRoom(device, parts.members().current().superblock().dataOffset());
   }
 
   private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
@@ -168,7 +163,7 @@ final class DiskPreparation {
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
     MemberSet set = parts.members().current();
-    if (set.inSync().getFirst().member().superblock().bitmapOffset() % step != 0) {
+    if (set.superblock().bitmapOffset() % step != 0) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, and the array's bitmap begins inside one; mirrorctl grow %s --bitmap none lets go of it, and --bitmap internal makes it in a better place"
               .formatted(device.name(), sector, parts.name()));
@@ -252,11 +247,7 @@ final class DiskPreparation {
     parts.expected().add(found);
     MemberSet set = parts.members().current();
     placeBitmap(found, set);
-    boolean numberTaken =
-        set.legs().stream()
-            .anyMatch(
-                leg -> leg.member() != attached && leg.member().devNumber() == found.devNumber());
-    if (numberTaken) {
+    if (set.minus(attached).withNumber(found.devNumber()).isPresent()) {
       found.superblock(
           found.superblock().toBuilder()
               .devNumber(freeNumber(set))
@@ -281,7 +272,7 @@ final class DiskPreparation {
     if (parts.kind() == BitmapKind.NONE) {
       return;
     }
-    Superblock like = set.inSync().getFirst().member().superblock();
+    Superblock like = set.superblock();
     Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
     SectorRange area = parts.slotArea(own).range();
     long log = own.superOffset() + own.bblogOffset();
@@ -337,18 +328,9 @@ final class DiskPreparation {
    * back after all, they do not show any more that it is an older state of itself.
    */
   static void lacksAll(Candidate candidate) throws IOException {
-    Superblock own = candidate.superblock();
-    candidate
-        .device()
-        .write(
-            own.superOffset() * SectorRange.SECTOR_BYTES,
-            SuperblockCodec.encode(
-                own.toBuilder()
-                    .without(Feature.RECOVERY_BITMAP)
-                    .with(Feature.RECOVERY_OFFSET)
-                    .recoveryOffset(0)
-                    .build()),
-            WriteOption.ONLY_DURABLE);
+    Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
+    Superblocks.store(
+        candidate.device(), own.with(Feature.RECOVERY_OFFSET).recoveryOffset(0).build());
   }
 
   /** What this disk had in flight when it dropped out is copied over too. */
@@ -375,9 +357,7 @@ final class DiskPreparation {
     int slots = parts.kind() == BitmapKind.CLUSTERED ? header.nodes() : 1;
     BitmapArea area = SlotStorage.area(member.superblock(), parts.bitmap().geometry(), slots);
     BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
-    for (int slot = 0; slot < slots; slot++) {
-      EmptySlot.write(member.device(), area, slot, slots == 1 ? header : vacant);
-    }
+    EmptySlot.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
   }
 
   /**
@@ -392,7 +372,7 @@ final class DiskPreparation {
       throw ArrayException.failed("the array has got another size meanwhile; try again");
     }
     announced.check();
-    if (isTaken(set, member.devNumber())) {
+    if (set.withNumber(member.devNumber()).isPresent()) {
       announced.number(freeNumber(set));
     }
     return member;
@@ -400,10 +380,10 @@ final class DiskPreparation {
 
   /** Not that of a member, and, while others are free, not that of a member that may come back. */
   private static int freeNumber(MemberSet set) {
-    Superblock any = set.inSync().getFirst().member().superblock();
+    Superblock any = set.superblock();
     int lowest = -1;
     for (int number = 0; number < Superblock.MAX_DEV; number++) {
-      if (!isTaken(set, number)) {
+      if (set.withNumber(number).isEmpty()) {
         if (any.roleOf(number) == Superblock.ROLE_SPARE) {
           return number;
         }
@@ -411,9 +391,5 @@ final class DiskPreparation {
       }
     }
     return lowest;
-  }
-
-  private static boolean isTaken(MemberSet set, int number) {
-    return set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number);
   }
 }

@@ -42,9 +42,8 @@ final class DiskReturn {
       if (!vacant) {
         throw ArrayException.failed("role " + role + " was taken meanwhile");
       }
-      if (now.legs().stream()
-          .anyMatch(
-              leg -> leg.member() != attached && leg.member().devNumber() == member.devNumber())) {
+      MemberSet without = now.minus(attached);
+      if (without.withNumber(member.devNumber()).isPresent()) {
         throw ArrayException.failed(
             "number %d was given to another disk meanwhile; try again"
                 .formatted(member.devNumber()));
@@ -58,7 +57,7 @@ final class DiskReturn {
           DiskPreparation.lacksAll(candidate);
         }
       }
-      MemberSet without = attached == null ? now : now.minus(attached);
+
       return without.plus(new Leg(member, role, new MemberState.Recovering(0, known.get(), false)));
     };
   }
@@ -126,8 +125,7 @@ final class DiskReturn {
       return Optional.empty();
     }
     boolean ours =
-        candidate.superblock().setUuid().equals(anySuperblock().setUuid())
-            && candidate.superblock().isActive();
+        candidate.superblock().setUuid().equals(parts.uuid()) && candidate.superblock().isActive();
     return ours ? Optional.of(candidate) : Optional.empty();
   }
 
@@ -140,9 +138,5 @@ final class DiskReturn {
               .formatted(device.name(), ForeignData.find(device).orElse("no data")));
     }
     return former.get();
-  }
-
-  private Superblock anySuperblock() {
-    return members.current().inSync().getFirst().member().superblock();
   }
 }

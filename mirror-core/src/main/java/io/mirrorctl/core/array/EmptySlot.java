@@ -29,10 +29,16 @@ final class EmptySlot {
     write(device, area, slot, header, trace, ALL_CLEAR);
   }
 
-  /** For a new array whose members are not known to be equal. */
-  static void writeAllDirty(BlockDevice device, BitmapArea area, int slot, BitmapHeader header)
+  /**
+   * Writes all slots of a new bitmap.
+   *
+   * @param clean whether the members are equal; else every bit of the first slot is set
+   */
+  static void writeAll(BlockDevice device, BitmapArea area, BitmapHeader header, boolean clean)
       throws IOException {
-    write(device, area, slot, header, Trace.NONE, ALL_SET);
+    for (int slot = 0; slot < area.slots(); slot++) {
+      write(device, area, slot, header, Trace.NONE, slot == 0 && !clean ? ALL_SET : ALL_CLEAR);
+    }
   }
 
   private static void write(

@@ -69,7 +69,7 @@ final class IncomingDisk {
     if (isShown() && isThere()) {
       ByteBuffer block = AlignedBuffers.shared().acquire(before.length);
       try {
-        write(block.put(0, before));
+        member.device().write(place(member), block.put(0, before), WriteOption.ONLY_DURABLE);
       } finally {
         AlignedBuffers.shared().release(block);
       }
@@ -93,11 +93,7 @@ final class IncomingDisk {
   }
 
   private void show() throws IOException {
-    write(SuperblockCodec.encode(member.superblock()));
-  }
-
-  private void write(ByteBuffer block) throws IOException {
-    member.device().write(place(member), block, WriteOption.ONLY_DURABLE);
+    Superblocks.store(member.device(), member.superblock());
   }
 
   private static byte[] read(Member member) throws IOException {

@@ -133,7 +133,7 @@ final class IoGate {
     }
   }
 
-  /** While it is held: returns when all passes have come back. */
+  /** While it is held or closed: returns when all passes have come back. */
   void awaitDrained() {
     lock.lock();
     try {
@@ -185,14 +185,7 @@ final class IoGate {
 
   /** From now on {@link #enter} fails; returns when no pass is out. */
   void close() {
-    lock.lock();
-    try {
-      fail("the array is stopped");
-      while (passes > 0) {
-        drained.awaitUninterruptibly();
-      }
-    } finally {
-      lock.unlock();
-    }
+    fail("the array is stopped");
+    awaitDrained();
   }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.Verifier.WrongData;
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.format.ChecksumArea;
 import java.util.concurrent.locks.ReentrantReadWriteLock;

@@ -97,6 +97,12 @@ final class Legs {
     boolean isLossOnly() {
       return DeviceException.kindOf(cause) == IoFailure.VOLATILE_LOSS;
     }
+
+    /** Whether the error may concern only the sectors that were asked for. */
+    boolean isOfMedium() {
+      IoFailure kind = DeviceException.kindOf(cause);
+      return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
+    }
   }
 
   /**

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.DiskRequest.LateException;
+import io.mirrorctl.core.array.PartialWrite.BadSectors;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;

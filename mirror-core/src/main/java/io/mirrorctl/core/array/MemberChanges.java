@@ -2,7 +2,10 @@ package io.mirrorctl.core.array;
 
 import com.google.common.util.concurrent.MoreExecutors;
 import com.google.common.util.concurrent.Uninterruptibles;
-import io.mirrorctl.core.array.Verdict.Doubt;
+import io.mirrorctl.core.array.Condemned.Losses;
+import io.mirrorctl.core.array.Condemned.Verdict;
+import io.mirrorctl.core.array.Condemned.Verdict.Doubt;
+import io.mirrorctl.core.array.PartialWrite.BadSectors;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -118,6 +121,16 @@ final class MemberChanges {
   /** Whether nothing is sent to the member any more. */
   boolean isCondemned(Member member) {
     return isUnsettled() && locked(() -> condemned.isOut(member));
+  }
+
+  /** The in-sync members to which something is still sent. */
+  List<Leg> readable() {
+    return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
+  }
+
+  /** The member's leg, if it is one of those. */
+  Optional<Leg> readable(Member member) {
+    return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
   }
 
   /**

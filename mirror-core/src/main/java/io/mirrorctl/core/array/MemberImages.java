@@ -61,8 +61,7 @@ final class MemberImages implements AutoCloseable {
     parts.gate().enter();
     try {
       List<Leg> legs =
-          parts.members().current().inSync().stream()
-              .filter(leg -> !parts.members().isCondemned(leg.member()))
+          parts.members().readable().stream()
               .filter(leg -> leg.member().canRead(range.startBytes(), length))
               .toList();
       isHole =

@@ -194,10 +194,9 @@ final class MemberProof {
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];
-    for (Leg leg : members.current().inSync()) {
+    for (Leg leg : members.readable()) {
       Member member = leg.member();
       if (member != judged
-          && !members.isCondemned(member)
           && member.device().isAnswering()
           && member.device().blockSizes().minimum() <= BitmapPage.BYTES) {
         try {

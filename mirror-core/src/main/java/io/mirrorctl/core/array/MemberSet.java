@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Superblock;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -13,12 +14,15 @@ import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Which disks are members, and in which state, at one value of the superblock's events. Immutable:
  * a change of anything here is a new set, switched to while no I/O is in flight (invariant I11).
  */
 final class MemberSet {
+  static final int MAX_MEMBERS = 8;
+
   private final ImmutableList<Leg> legs;
   private final int raidDisks;
   private final long sizeSectors;
@@ -114,6 +118,21 @@ final class MemberSet {
     return inSync;
   }
 
+  /** Members that are being filled. */
+  ImmutableList<Leg> recovering() {
+    return filter(Leg::isRecovering);
+  }
+
+  /** Members that take every write, and spares. */
+  ImmutableList<Leg> notFaulty() {
+    return filter(leg -> !leg.isFaulty());
+  }
+
+  /** That of an in-sync member: it says what holds for the array. */
+  Superblock superblock() {
+    return inSync.getFirst().member().superblock();
+  }
+
   /** Whether every role is in sync and nobody is being filled: only then may bits be cleared. */
   boolean isComplete() {
     return complete;
@@ -155,12 +174,26 @@ final class MemberSet {
   }
 
   Optional<Leg> find(Member member) {
-    return legs.stream().filter(leg -> leg.member() == member).findFirst();
+    return first(other -> other == member);
   }
 
-  /** Whether the disk with this UUID is one of them, in whatever state. */
+  /** The disk with this UUID, in whatever state. */
+  Optional<Leg> find(UUID device) {
+    return first(member -> member.uuid().equals(device));
+  }
+
+  /** The first disk with this number, in whatever state. */
+  Optional<Leg> withNumber(int number) {
+    return first(member -> member.devNumber() == number);
+  }
+
+  Optional<Leg> first(Predicate<Member> wanted) {
+    return legs.stream().filter(leg -> wanted.test(leg.member())).findFirst();
+  }
+
+  /** Whether the disk with this UUID is one of them. */
   boolean has(UUID device) {
-    return legs.stream().anyMatch(leg -> leg.member().uuid().equals(device));
+    return find(device).isPresent();
   }
 
   MemberSet withLegs(ImmutableList<Leg> next) {
@@ -197,7 +230,7 @@ final class MemberSet {
     return withLegs(ImmutableList.<Leg>builder().addAll(legs).add(leg).build());
   }
 
-  MemberSet minus(Member member) {
+  MemberSet minus(@Nullable Member member) {
     return withLegs(filter(leg -> leg.member() != member));
   }
 

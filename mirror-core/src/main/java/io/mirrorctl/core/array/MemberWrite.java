@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.PartialWrite.BadSectors;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -32,7 +33,12 @@ final class MemberWrite {
     /** What it writes. */
     ITSELF,
     /** All that was written before. */
-    EVERYTHING
+    EVERYTHING;
+
+    /** Of a write. */
+    static Durable of(boolean isDurable) {
+      return isDurable ? ITSELF : NOTHING;
+    }
   }
 
   /** What came of an attempt. */

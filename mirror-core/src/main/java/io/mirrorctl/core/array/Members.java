@@ -34,7 +34,6 @@ import java.util.function.BooleanSupplier;
  */
 public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
-  private static final int MAX_MEMBERS = 8;
 
   private final MemberChanges members;
   private final ArrayParts parts;
@@ -442,8 +441,8 @@ public final class Members {
   }
 
   static void checkCount(int count) throws ArrayException {
-    if (count < 1 || count > MAX_MEMBERS) {
-      throw ArrayException.failed("an array has 1 to %d members".formatted(MAX_MEMBERS));
+    if (count < 1 || count > MemberSet.MAX_MEMBERS) {
+      throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
     }
   }
 
@@ -521,17 +520,11 @@ public final class Members {
   }
 
   Leg find(String disk) throws ArrayException {
-    return members.current().legs().stream()
-        .filter(leg -> leg.member().disk().equals(disk))
-        .findFirst()
+    MemberSet set = members.current();
+    List<String> all = set.legs().stream().map(leg -> leg.member().disk()).toList();
+    return set.first(member -> member.disk().equals(disk))
         .orElseThrow(() ->
             ArrayException.failed(
-                "%s is not in array %s, which has %s"
-                    .formatted(
-                        disk,
-                        parts.name(),
-                        members.current().legs().stream()
-                            .map(leg -> leg.member().disk())
-                            .toList())));
+                "%s is not in array %s, which has %s".formatted(disk, parts.name(), all)));
   }
 }

@@ -22,8 +22,7 @@ final class Notices {
    * @param members when the array started
    */
   Notices(List<String> found, MemberSet members) {
-    this.found = found.stream().distinct().collect(ImmutableList.toImmutableList());
-    this.attached = disks(members);
+    this(found, disks(members));
   }
 
   Notices and(List<String> more) {

@@ -9,8 +9,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.UUID;
-import java.util.function.Function;
 
 /**
  * Whether the disks of a node are those that the other nodes of its cluster use. Copies of them
@@ -24,8 +22,7 @@ final class OthersDisks {
   /** As many in that time; fewer if this node's own I/O was held meanwhile, as others' was. */
   private static final long LOOKS = PATIENCE_MILLIS / ClaimWatch.LOOK_AGAIN.toMillis();
 
-  private final Function<Member, Optional<ClaimArea>> areas;
-  private final UUID array;
+  private final ArrayParts parts;
   private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
   private final Env env;
@@ -55,20 +52,11 @@ final class OthersDisks {
     NOTHING
   }
 
-  /**
-   * @param areas where the claims are on a member; empty if it has no room
-   */
-  OthersDisks(
-      Function<Member, Optional<ClaimArea>> areas,
-      UUID array,
-      ClusterPort cluster,
-      ClusterPort.Claimant claimant,
-      Env env) {
-    this.areas = areas;
-    this.array = array;
-    this.cluster = cluster;
-    this.claimant = claimant;
-    this.env = env;
+  OthersDisks(ArrayParts parts) {
+    this.parts = parts;
+    this.cluster = parts.cluster();
+    this.claimant = cluster.claimant().orElseThrow();
+    this.env = parts.env();
   }
 
   /**
@@ -76,8 +64,8 @@ final class OthersDisks {
    *
    * @throws ArrayException if one of them is another disk
    */
-  void check(List<Leg> legs) throws IOException {
-    List<Member> members = legs.stream().filter(Leg::receives).map(Leg::member).toList();
+  void check() throws IOException {
+    List<Member> members = parts.members().current().receiving().stream().map(Leg::member).toList();
     while (!members.isEmpty()) {
       Map<Member, Sight> sights = new HashMap<>();
       for (Member member : members) {
@@ -97,8 +85,7 @@ final class OthersDisks {
 
   /** One node that writes there is enough: the way of another one may be lost. */
   private Sight look(Member member) throws IOException {
-    Optional<ClaimArea> area =
-        ClaimArea.fits(member.device()) ? areas.apply(member) : Optional.empty();
+    Optional<ClaimArea> area = parts.claimArea(member);
     List<ClaimRead> reads;
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
@@ -135,7 +122,7 @@ final class OthersDisks {
   private boolean isOf(long incarnation, ClaimRead read) {
     return read instanceof ClaimRead.Unsupported
         || ClaimWatch.block(read)
-            .filter(block -> block.array().equals(array))
+            .filter(block -> block.array().equals(parts.uuid()))
             .filter(block -> block.owner().incarnation() == incarnation)
             .isPresent();
   }

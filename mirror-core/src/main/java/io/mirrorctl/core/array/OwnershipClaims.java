@@ -24,8 +24,6 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.Function;
-import java.util.function.Supplier;
 
 /**
  * Records on the members themselves which nodes use the array, for nodes that the cluster does not
@@ -56,12 +54,10 @@ final class OwnershipClaims {
   /** As long as a member's time-out: what hangs longer is not waited for. */
   private static final Duration LAST_BEATS = Duration.ofSeconds(30);
 
-  private final Supplier<List<Leg>> legs;
-  private final Function<Member, Optional<ClaimArea>> areas;
+  private final ArrayParts parts;
   private final UUID array;
   private final int slot;
   private final ClusterPort.Claimant claimant;
-  private final Legs.LegOperation look;
   private final ClaimOwner owner;
   private final Env env;
   private final ClaimWatch watch;
@@ -100,28 +96,16 @@ final class OwnershipClaims {
   private record Found(Place place, int slot, ClaimRead read, ClaimWatch.Sight sight) {}
 
   /**
-   * @param legs the members as they are now
-   * @param areas where the blocks are on a member; empty if it has no room
    * @param claimant notified once, with the reason, when another owner has the array too: nothing
    *     may be written from then on
-   * @param look fails if another disk has come in the place of a member
    */
-  OwnershipClaims(
-      Supplier<List<Leg>> legs,
-      Function<Member, Optional<ClaimArea>> areas,
-      UUID array,
-      int slot,
-      ClusterPort.Claimant claimant,
-      Legs.LegOperation look,
-      Env env) {
-    this.legs = legs;
-    this.areas = areas;
-    this.array = array;
-    this.slot = slot;
+  OwnershipClaims(ArrayParts parts, ClusterPort.Claimant claimant) {
+    this.parts = parts;
+    this.array = parts.uuid();
+    this.slot = parts.cluster().slot();
     this.claimant = claimant;
-    this.look = look;
     this.owner = claimant.owner();
-    this.env = env;
+    this.env = parts.env();
     this.watch = new ClaimWatch(array, owner, env::millis);
   }
 
@@ -323,7 +307,7 @@ final class OwnershipClaims {
         return;
       }
       if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
-        look.on(place.leg());
+        parts.expected().check(place.leg(), ExpectedDisks.Look.CLOSE);
       }
       boolean unknown = false;
       for (Found other : others) {
@@ -429,13 +413,9 @@ final class OwnershipClaims {
 
   private List<Place> places() {
     List<Place> places = new ArrayList<>();
-    for (Leg leg : legs.get()) {
-      if (ClaimArea.fits(leg.member().device())) {
-        areas
-            .apply(leg.member())
-            .filter(area -> slot < area.slots())
-            .ifPresent(area -> places.add(new Place(leg, area)));
-      }
+    for (Leg leg : parts.members().current().legs()) {
+      Optional<ClaimArea> own = parts.claimArea(leg.member()).filter(area -> slot < area.slots());
+      own.ifPresent(area -> places.add(new Place(leg, area)));
     }
     return places;
   }

@@ -156,7 +156,7 @@ final class ReadRepair {
 
   private void count(Legs.Failure failure, Errors errors) throws IOException {
     errors.add(failure);
-    if (!isOfMedium(failure)) {
+    if (!failure.isOfMedium()) {
       writes.lose(failure);
       members.awaitSettled();
     }
@@ -171,7 +171,7 @@ final class ReadRepair {
 
     void add(Legs.Failure failure) {
       others |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
-      if (isOfMedium(failure) && counted.add(failure.leg().member())) {
+      if (failure.isOfMedium() && counted.add(failure.leg().member())) {
         failure.leg().member().readErrors().incrementAndGet();
       }
     }
@@ -238,11 +238,6 @@ final class ReadRepair {
     members.awaitSettled();
   }
 
-  private static boolean isOfMedium(Legs.Failure failure) {
-    IoFailure kind = DeviceException.kindOf(failure.cause());
-    return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
-  }
-
   /** Answers with the next failure, or null when the buffer is filled. */
   private Legs.Failure readOther(
       long offset, ByteBuffer into, Set<Member> failed, Member asked, Legs.Failure last)
@@ -284,7 +279,7 @@ final class ReadRepair {
     }
     events.accept(
         new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
-    return isOfMedium(last)
+    return last.isOfMedium()
         ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
         : last.cause();
   }
@@ -292,12 +287,9 @@ final class ReadRepair {
   private void mendAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
     for (Member member : failed) {
       gate.enter();
-      Legs.Failure failure = null;
+      Legs.Failure failure;
       try {
-        Optional<Leg> leg = members.current().find(member);
-        if (leg.isPresent() && leg.get().isInSync() && !members.isCondemned(member)) {
-          failure = mend(leg.get(), offset, good);
-        }
+        failure = members.readable(member).map(leg -> mend(leg, offset, good)).orElse(null);
       } finally {
         gate.exit();
       }

@@ -44,11 +44,9 @@ final class Resizing {
 
   private Room smallest() throws IOException {
     Room smallest = null;
-    for (Leg leg : members.current().legs()) {
-      if (!leg.isFaulty()) {
-        var room = new Room(leg, leg.member().measure());
-        smallest = smallest == null || room.sectors < smallest.sectors ? room : smallest;
-      }
+    for (Leg leg : members.current().notFaulty()) {
+      var room = new Room(leg, leg.member().measure());
+      smallest = smallest == null || room.sectors < smallest.sectors ? room : smallest;
     }
     if (smallest == null) {
       throw ArrayException.failed("the array has no member left");

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.core.array.Condemned.Losses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
@@ -221,14 +222,8 @@ final class SetCommits {
 
     @Override
     public void tooSmall(int slot, int number) {
-      String disk =
-          members.current().legs().stream()
-              .map(Leg::member)
-              .filter(member -> member.devNumber() == number)
-              .map(Member::disk)
-              .findFirst()
-              .orElse("member " + number);
-      refused(slot, disk + " is too small there");
+      Optional<String> disk = members.current().withNumber(number).map(leg -> leg.member().disk());
+      refused(slot, disk.orElse("member " + number) + " is too small there");
     }
 
     @Override

@@ -75,8 +75,7 @@ final class SetSwitch implements SetCommits.Durability {
       return List.of();
     }
     boolean clean = superblocks.resyncOffset() == Superblock.MAX_SECTOR;
-    List<Leg> legs = next.legs().stream().filter(leg -> !leg.isFaulty()).toList();
-    return Legs.run(legs, leg -> change.get().write(leg.member(), next, clean), io);
+    return Legs.run(next.notFaulty(), leg -> change.get().write(leg.member(), next, clean), io);
   }
 
   private List<Legs.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {

@@ -260,7 +260,7 @@ final class Settlement {
       int role = freshest.roleOf(number);
       int wanted = number;
       if (role < freshest.raidDisks()
-          && before.legs().stream().noneMatch(leg -> leg.member().devNumber() == wanted)
+          && before.withNumber(number).isEmpty()
           && proposed.incoming().stream().noneMatch(member -> member.devNumber() == wanted)) {
         throw ArrayException.failed(
             "member %d (role %d) is in use on other nodes and not attached here"

@@ -62,7 +62,7 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public boolean reach(int number, UUID device) throws IOException {
-    Optional<Leg> leg = leg(device);
+    Optional<Leg> leg = members.current().find(device);
     if (leg.isEmpty()) {
       return proposed.has(number, device);
     }
@@ -82,12 +82,6 @@ final class SharedControl implements ArrayControl {
     return true;
   }
 
-  private Optional<Leg> leg(UUID device) {
-    return members.current().legs().stream()
-        .filter(leg -> leg.member().uuid().equals(device))
-        .findFirst();
-  }
-
   @Override
   public void attach(int number, UUID device, BlockDevice disk) throws IOException {
     removed.check(disk, device);
@@ -103,17 +97,15 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public boolean mayChange(UUID device) {
-    return leg(device)
+    MemberSet set = members.current();
+    return set.find(device)
         .map(leg -> leg.member().device().stillOut().isPresent())
-        .orElseGet(() -> removed.stillOut(members.current()).isPresent());
+        .orElseGet(() -> removed.stillOut(set).isPresent());
   }
 
   @Override
   public void letGo(int number) throws IOException {
-    Optional<Leg> leg =
-        members.current().legs().stream()
-            .filter(one -> one.member().devNumber() == number)
-            .findFirst();
+    Optional<Leg> leg = members.current().withNumber(number);
     if (leg.filter(Leg::receives).isPresent()) {
       throw ArrayException.failed(leg.get().member() + " is in use here");
     }
@@ -144,14 +136,6 @@ final class SharedControl implements ArrayControl {
     proposed.withdrawn();
   }
 
-  private Leg leg(int number) throws ArrayException {
-    return members.current().legs().stream()
-        .filter(leg -> leg.member().devNumber() == number)
-        .findFirst()
-        .orElseThrow(
-            () -> ArrayException.failed("member %d is not attached here".formatted(number)));
-  }
-
   private static void read(Member member) throws IOException {
     if (!Candidate.read(member.device()).superblock().deviceUuid().equals(member.uuid())) {
       throw ArrayException.failed(member + " is another disk here");
@@ -160,7 +144,11 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public void probe(int number) throws IOException {
-    Leg leg = leg(number);
+    MemberSet set = members.current();
+    Leg leg =
+        set.withNumber(number)
+            .orElseThrow(
+                () -> ArrayException.failed("member %d is not attached here".formatted(number)));
     if (!leg.receives()) {
       throw ArrayException.failed(leg.member() + " has failed");
     }
@@ -220,9 +208,7 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public boolean canDoWithout(Set<Integer> numbers) {
-    return members.current().inSync().stream()
-        .map(Leg::member)
-        .anyMatch(member -> !numbers.contains(member.devNumber()) && !members.isCondemned(member));
+    return members.readable().stream().anyMatch(leg -> !numbers.contains(leg.member().devNumber()));
   }
 
   @Override
@@ -342,9 +328,7 @@ final class SharedControl implements ArrayControl {
                 long _ = one.member().measure(); // its device knows of its new size from here on
                 storage.introduce(one.member(), bitmap, Optional.empty());
               })
-          .ifPresent(failure -> {
-            boolean _ = members.condemn(failure);
-          });
+          .ifPresent(members::condemn);
     }
   }
 
@@ -414,10 +398,7 @@ final class SharedControl implements ArrayControl {
     if (writer != storage.slot()) {
       return;
     }
-    MemberSet set = members.current();
-    for (Legs.Failure failure : parts.superblocks().rewrite(set)) {
-      boolean _ = members.condemn(failure);
-    }
+    parts.superblocks().rewrite(members.current()).forEach(members::condemn);
   }
 
   @Override

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.Condemned.Verdict;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.MemberMetadata;
 import java.util.HashMap;
@@ -90,9 +91,7 @@ final class SilentDisks {
   }
 
   private Optional<Leg> legOf(MemberDevice device) {
-    return members.current().legs().stream()
-        .filter(leg -> leg.member().device() == device)
-        .findFirst();
+    return members.current().first(member -> member.device() == device);
   }
 
   /** Whether it is in sync and in use, and not the last such member. */
@@ -119,10 +118,8 @@ final class SilentDisks {
 
   /** Whether another in-sync member is in use and has no known trouble. */
   private boolean isAnyWellBut(Member member) {
-    return members.current().inSync().stream()
-        .map(Leg::member)
-        .anyMatch(other ->
-            other != member && !members.isCondemned(other) && other.device().trouble().isEmpty());
+    return members.readable().stream()
+        .anyMatch(leg -> leg.member() != member && leg.member().device().trouble().isEmpty());
   }
 
   /**

@@ -142,22 +142,12 @@ final class SlotStorage implements BitmapStorage {
     if (inMemory || !ownsAll || own.slots() == 1) {
       return;
     }
-    BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
     writes.toReceivers(leg -> {
       if (leg.isRecovering()) {
-        writeVacantSlots(leg.member(), vacant);
+        vacate(leg.member(), own, Set.of());
+        leg.member().flush();
       }
     });
-  }
-
-  private void writeVacantSlots(Member member, BitmapHeader vacant) throws IOException {
-    BitmapArea area = area(member.superblock(), geometry, vacant.slots());
-    for (int number = 0; number < vacant.slots(); number++) {
-      if (number != slot) {
-        EmptySlot.write(member.device(), area, number, vacant);
-      }
-    }
-    member.flush();
   }
 
   /**
@@ -231,7 +221,7 @@ final class SlotStorage implements BitmapStorage {
    */
   private void copySlot(int number, BitmapArea area, Member to) throws IOException {
     IOException failure = new DeviceException(IoFailure.OTHER, "no in-sync member to copy from");
-    for (Leg leg : readable()) {
+    for (Leg leg : members.readable()) {
       try {
         copySlot(number, leg.member(), area, to);
         return;
@@ -260,7 +250,7 @@ final class SlotStorage implements BitmapStorage {
    * on which they cannot be read is failed, as it may be the only one with a bit.
    */
   void load(int other, WriteIntentBitmap bitmap) throws IOException {
-    for (Leg leg : readable()) {
+    for (Leg leg : members.readable()) {
       try {
         loadSlot(Candidate.read(leg.member().device()), other, bitmap);
       } catch (IOException e) {
@@ -299,13 +289,6 @@ final class SlotStorage implements BitmapStorage {
     bitmap.load(now, ByteBuffer.wrap(fitted));
   }
 
-  /** In-sync members to which something is still sent. */
-  private List<Leg> readable() {
-    return members.current().inSync().stream()
-        .filter(leg -> !members.isCondemned(leg.member()))
-        .toList();
-  }
-
   /**
    * Raises what this node's slot says of cleared bits to what any slot says: the slot that is
    * emptied next may be the only one that says it.
@@ -321,13 +304,8 @@ final class SlotStorage implements BitmapStorage {
   /** The highest events_cleared of all slots of all in-sync members. */
   long eventsClearedByOthers() throws IOException {
     long cleared = 0;
-    for (Leg leg : readable()) {
-      for (BitmapHeaderRead read :
-          Candidate.read(leg.member().device()).metadata().bitmapHeaders()) {
-        if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
-          cleared = Math.max(cleared, header.eventsCleared());
-        }
-      }
+    for (Leg leg : members.readable()) {
+      cleared = Math.max(cleared, Traces.eventsCleared(Candidate.read(leg.member().device())));
     }
     return cleared;
   }
@@ -351,7 +329,7 @@ final class SlotStorage implements BitmapStorage {
   /** The highest that an in-sync member has. */
   private Trace traceOf(int other) throws IOException {
     Trace last = Trace.NONE;
-    for (Leg leg : readable()) {
+    for (Leg leg : members.readable()) {
       BlockDevice device = leg.member().device();
       last = last.max(Candidate.read(device).metadata().readTrace(device, other));
     }

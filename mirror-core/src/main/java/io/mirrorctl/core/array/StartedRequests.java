@@ -118,7 +118,7 @@ final class StartedRequests {
     private MemberWrite onMembers() {
       return writes.write(
           counted.range(),
-          transfer.isDurable() ? MemberWrite.Durable.ITSELF : MemberWrite.Durable.NOTHING,
+          MemberWrite.Durable.of(transfer.isDurable()),
           () -> counted.end(false),
           new Legs.Write(offset, from, transfer.isDurable()));
     }

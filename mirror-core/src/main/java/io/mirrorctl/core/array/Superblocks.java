@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static java.util.stream.Collectors.partitioningBy;
 
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -225,14 +226,15 @@ final class Superblocks {
     boolean logged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
     Superblock next = logged ? writeBadBlocks(member, superblock, log) : superblock;
     member.sends(next);
-    member
-        .device()
-        .write(
-            next.superOffset() * SectorRange.SECTOR_BYTES,
-            SuperblockCodec.encode(next),
-            WriteOption.ONLY_DURABLE);
+    store(member.device(), next);
     member.superblock(next);
     member.badBlocks().stored(log);
+  }
+
+  /** Writes one to its place on a disk, durably. */
+  static void store(BlockDevice disk, Superblock superblock) throws IOException {
+    long place = superblock.superOffset() * SectorRange.SECTOR_BYTES;
+    disk.write(place, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
   }
 
   /** Returns the superblock that records where the log is now. */
@@ -329,7 +331,7 @@ final class Superblocks {
    * is known by its role, which the array went on without.
    */
   private static void keepSparesAway(MemberSet before, int[] roles) {
-    Superblock any = before.inSync().getFirst().member().superblock();
+    Superblock any = before.superblock();
     for (int number = 0; number < roles.length; number++) {
       if (any.roleOf(number) == Superblock.ROLE_FAULTY) {
         roles[number] = Superblock.ROLE_FAULTY;

@@ -60,11 +60,7 @@ public final class SyncPass {
     this.set = set;
     this.losses = losses;
     this.deaths = deaths;
-    this.filling =
-        set.legs().stream()
-            .filter(Leg::isRecovering)
-            .filter(leg -> !recoveryOf(leg).byBitmap())
-            .toList();
+    this.filling = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
     this.fillFrom =
         filling.stream()
             .mapToLong(leg -> recoveryOf(leg).recoveryOffset())
@@ -75,9 +71,7 @@ public final class SyncPass {
   }
 
   public SyncWork.Action action() {
-    return set.legs().stream().anyMatch(Leg::isRecovering)
-        ? SyncWork.Action.RECOVERY
-        : SyncWork.Action.RESYNC;
+    return set.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
   }
 
   /** Sectors that are to be copied from here on, as far as is known now. */
@@ -279,7 +273,7 @@ public final class SyncPass {
 
   private boolean activateIfDone() throws IOException {
     writes.flushReceivers();
-    List<Member> filled = set.legs().stream().filter(Leg::isRecovering).map(Leg::member).toList();
+    List<Member> filled = set.recovering().stream().map(Leg::member).toList();
     if (filled.isEmpty()) {
       return bitmap.neededChunks() == 0;
     }
@@ -318,14 +312,10 @@ public final class SyncPass {
   public void giveUpFilling(IOException cause) throws IOException {
     closeChunk(false);
     members.change(now -> {
+      var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
       MemberSet next = now;
-      for (Leg leg : now.legs()) {
-        if (leg.isRecovering()) {
-          next =
-              next.with(
-                  leg.member(),
-                  l -> l.with(new MemberState.Faulty("recovery stopped: " + cause.getMessage())));
-        }
+      for (Leg leg : now.recovering()) {
+        next = next.with(leg.member(), l -> l.with(stopped));
       }
       return next;
     });

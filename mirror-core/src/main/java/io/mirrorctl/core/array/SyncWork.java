@@ -51,8 +51,7 @@ public final class SyncWork {
   /** Whether all members are equal and none is being filled. */
   public boolean isIdle() {
     MemberSet set = members.current();
-    boolean recovering = set.legs().stream().anyMatch(Leg::isRecovering);
-    return !recovering && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
+    return set.recovering().isEmpty() && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
   /** Whether a spare may be about to take the place of a lost member, which is work then. */
@@ -71,7 +70,7 @@ public final class SyncWork {
     long losses = members.losses();
     long deaths = cluster.deaths();
     MemberSet set = members.current();
-    List<Leg> recovering = set.legs().stream().filter(Leg::isRecovering).toList();
+    List<Leg> recovering = set.recovering();
     boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet
     if ((recovering.isEmpty() && isIdle()) || tooEarly || !parts.syncGate().take()) {
       return Optional.empty();

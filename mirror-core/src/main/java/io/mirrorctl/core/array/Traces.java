@@ -150,7 +150,8 @@ final class Traces {
     return isCovered(older, current);
   }
 
-  private static long eventsCleared(Candidate current) {
+  /** The highest events_cleared of all slots of a disk. */
+  static long eventsCleared(Candidate current) {
     long cleared = 0;
     for (BitmapHeaderRead read : current.metadata().bitmapHeaders()) {
       if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {

@@ -20,6 +20,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
@@ -349,6 +350,28 @@ public final class WriteIntentBitmap {
     }
   }
 
+  private interface Change<E extends Exception> {
+    void run() throws E;
+  }
+
+  private <E extends Exception> void update(Change<E> change) throws E {
+    lock.lock();
+    try {
+      change.run();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private <T> T locked(Supplier<T> question) {
+    lock.lock();
+    try {
+      return question.get();
+    } finally {
+      lock.unlock();
+    }
+  }
+
   /**
    * Changes the header, and returns when page 0 is durable with it. Size and chunk must stay, and
    * events_cleared must not go back. If page 0 cannot be written the change stays in memory.
@@ -356,12 +379,7 @@ public final class WriteIntentBitmap {
    * @param change called once with the lock held
    */
   public void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
-    lock.lock();
-    try {
-      slot.updateHeader(old -> checkedChange(old, change.apply(old)));
-    } finally {
-      lock.unlock();
-    }
+    update(() -> slot.updateHeader(old -> checkedChange(old, change.apply(old))));
   }
 
   private static BitmapHeader checkedChange(BitmapHeader old, BitmapHeader changed) {
@@ -377,12 +395,7 @@ public final class WriteIntentBitmap {
 
   /** Writes all pages, for a member that was added or a slot that was loaded. */
   public void rewriteAll() throws IOException {
-    lock.lock();
-    try {
-      slot.writeAll();
-    } finally {
-      lock.unlock();
-    }
+    update(() -> slot.writeAll());
   }
 
   /**
@@ -394,12 +407,7 @@ public final class WriteIntentBitmap {
    *     again
    */
   public void copyTo(PageSink sink) throws IOException {
-    lock.lock();
-    try {
-      slot.copyTo(sink);
-    } finally {
-      lock.unlock();
-    }
+    update(() -> slot.copyTo(sink));
   }
 
   /**
@@ -407,12 +415,7 @@ public final class WriteIntentBitmap {
    * overtake later pages may go to a member any time; it makes nothing durable.
    */
   public void copyFirstPage(ByteBuffer into) {
-    lock.lock();
-    try {
-      slot.copyPage(0, into);
-    } finally {
-      lock.unlock();
-    }
+    update(() -> slot.copyPage(0, into));
   }
 
   /** Takes a page. */
@@ -444,12 +447,8 @@ public final class WriteIntentBitmap {
         markNeeded(new SectorRange(unchanged, resized.syncSizeSectors()));
       }
       rewriteAll();
-      lock.lock();
-      try {
-        slot.updateHeader(h -> h.toBuilder().syncSize(resized.syncSizeSectors()).build());
-      } finally {
-        lock.unlock();
-      }
+      update(
+          () -> slot.updateHeader(h -> h.toBuilder().syncSize(resized.syncSizeSectors()).build()));
     } finally {
       sweeping.unlock();
     }
@@ -495,12 +494,7 @@ public final class WriteIntentBitmap {
    * @param atLeast the number of the next one, unless that found is higher
    */
   public void follow(Trace found, long atLeast) {
-    lock.lock();
-    try {
-      slot.follow(found, atLeast);
-    } finally {
-      lock.unlock();
-    }
+    update(() -> slot.follow(found, atLeast));
   }
 
   /**
@@ -544,22 +538,12 @@ public final class WriteIntentBitmap {
 
   /** How many pages were written so far, each to all members. */
   public long pagesWritten() {
-    lock.lock();
-    try {
-      return slot.written();
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> slot.written());
   }
 
   /** How many chunks have their bit set. */
   public long dirtyChunks() {
-    lock.lock();
-    try {
-      return slot.bits().count();
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> slot.bits().count());
   }
 
   /** Every run of chunks whose bits are set, in rising order. */

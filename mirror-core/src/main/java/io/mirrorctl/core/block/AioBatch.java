@@ -1,6 +1,7 @@
 package io.mirrorctl.core.block;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import java.lang.System.Logger.Level;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
@@ -45,7 +46,7 @@ final class AioBatch implements Batch {
   private final MemorySegment blocks;
   private final MemorySegment pointers;
   private final BooleanSupplier[] permissions = new BooleanSupplier[MOST];
-  private final SubmitHooks hooks = new SubmitHooks();
+  private final Batch others = new PlainBatch();
 
   /** What may hold the caller, or {@link #NOBODY}, or {@link #GONE}. */
   private final long[] holders = new long[MOST];
@@ -151,7 +152,7 @@ final class AioBatch implements Batch {
 
   @Override
   public void onSubmit(Runnable begin) {
-    hooks.add(begin);
+    others.onSubmit(begin);
   }
 
   @Override
@@ -218,7 +219,7 @@ final class AioBatch implements Batch {
       begin(kept == null ? to : kept);
     }
     try {
-      hooks.begin();
+      others.submit();
       handOverAll(to);
     } finally {
       if (helped) {
@@ -315,5 +316,43 @@ final class AioBatch implements Batch {
       }
     }
     other.severalHolders = true;
+  }
+
+  /**
+   * Whether handing over a request to a file or disk may hold the thread that does it. The kernel
+   * can be asked to refuse instead, but not for writes to files, which it refuses too often, and
+   * not by every driver: of the device mapper's, thin and encrypted volumes cannot. What such a
+   * disk answers once is remembered.
+   *
+   * <p>Threading: any thread.
+   */
+  static final class CallerWait {
+    private static final System.Logger LOG = System.getLogger(CallerWait.class.getName());
+
+    private final String name;
+    private final FileStatus file;
+    private volatile boolean unavoidable;
+
+    CallerWait(String name, FileStatus file) {
+      this.name = name;
+      this.file = file;
+    }
+
+    /** What may hold the thread, as a number, or {@link AioBatch#NOBODY}. */
+    long holder(Transfer transfer) {
+      if (file.isBlockDevice()) {
+        return unavoidable ? file.device() : AioBatch.NOBODY;
+      }
+      return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NOBODY;
+    }
+
+    /** Hears how a request ended for which {@link #holder} was nobody. */
+    void refusedToWait(Transfer transfer, int result) {
+      // of a durable write, the other flag may be what is not supported
+      if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {
+        unavoidable = true;
+        LOG.log(Level.DEBUG, "{0} cannot refuse requests for which it has to wait", name);
+      }
+    }
   }
 }

@@ -1,9 +1,13 @@
 package io.mirrorctl.core.block;
 
+import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Invariant;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
 
@@ -187,5 +191,69 @@ final class AioContext {
   /** Destroys the context and ends all waits for completions; nothing may be in flight. */
   void destroy() {
     long _ = new Syscall().call(Syscall.IO_DESTROY, id, 0, 0);
+  }
+
+  /**
+   * Small contexts of Linux AIO for threads that wait for the ends of their own requests: each has
+   * one for itself meanwhile.
+   *
+   * <p>Threading: any thread.
+   */
+  static final class OwnContexts {
+    private final int requests;
+    private final int most;
+
+    @GuardedBy("this")
+    private final Deque<AioContext> idle = new ArrayDeque<>();
+
+    @GuardedBy("this")
+    private int made;
+
+    @GuardedBy("this")
+    private boolean closed;
+
+    /**
+     * @param requests that one may have under way
+     * @param most how many there may be; beyond them threads share that of all
+     */
+    OwnContexts(int requests, int most) {
+      this.requests = requests;
+      this.most = most;
+    }
+
+    /** Requests that one may have under way. */
+    int requests() {
+      return requests;
+    }
+
+    /** One with nothing under way; {@link #give} must follow. */
+    synchronized Optional<AioContext> take() {
+      AioContext used = idle.pollLast();
+      if (used != null || made == most || closed) {
+        return Optional.ofNullable(used);
+      }
+      made++;
+      try {
+        return Optional.of(new AioContext(requests));
+      } catch (DeviceException | OutOfMemoryError refused) {
+        made = most; // the host has no more, and is not asked each time
+        return Optional.empty();
+      }
+    }
+
+    /** Gives one back with nothing under way. */
+    synchronized void give(AioContext context) {
+      if (closed) {
+        context.destroy();
+      } else {
+        idle.addLast(context);
+      }
+    }
+
+    synchronized void close() {
+      closed = true;
+      idle.forEach(AioContext::destroy);
+      idle.clear();
+    }
   }
 }

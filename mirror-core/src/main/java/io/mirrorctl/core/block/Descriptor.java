@@ -41,9 +41,17 @@ class Descriptor {
    * @throws DeviceException of kind {@link IoFailure#CLOSED} after {@link #close}
    */
   int enter() throws DeviceException {
+    if (tryEnter() < 0) {
+      throw new DeviceException(IoFailure.CLOSED, name + " is closed");
+    }
+    return number;
+  }
+
+  /** The same; -1 after {@link #close}, and no {@link #leave} follows then. */
+  int tryEnter() {
     if (users.incrementAndGet() < 0) {
       leave();
-      throw new DeviceException(IoFailure.CLOSED, name + " is closed");
+      return -1;
     }
     return number;
   }

@@ -5,6 +5,7 @@ import static io.mirrorctl.core.block.Libc.FALLOC_PUNCH_HOLE;
 import static io.mirrorctl.core.block.Libc.FALLOC_ZERO_RANGE;
 
 import io.mirrorctl.core.block.BlockDevice.Extent;
+import io.mirrorctl.core.block.ScsiQuestion.ScsiCapacity;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;

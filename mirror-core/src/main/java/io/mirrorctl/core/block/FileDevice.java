@@ -5,6 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.Sets;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.core.block.AioBatch.CallerWait;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.foreign.MemorySegment;
@@ -206,10 +207,8 @@ public final class FileDevice implements KernelDisk {
     if (!possible) {
       return false;
     }
-    int fd;
-    try {
-      fd = descriptor.enter();
-    } catch (DeviceException closed) {
+    int fd = descriptor.tryEnter();
+    if (fd < 0) {
       return false;
     }
     if (transfer.isWrite() && !length.isWhole(fd)) {
@@ -279,10 +278,8 @@ public final class FileDevice implements KernelDisk {
     if (!(batch instanceof AioBatch aio) || !file.direct()) {
       return false;
     }
-    int fd;
-    try {
-      fd = descriptor.enter();
-    } catch (DeviceException closed) {
+    int fd = descriptor.tryEnter();
+    if (fd < 0) {
       return false;
     }
     boolean added =
@@ -386,10 +383,8 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public Optional<String> trouble() {
-    int fd;
-    try {
-      fd = descriptor.enter();
-    } catch (DeviceException closed) {
+    int fd = descriptor.tryEnter();
+    if (fd < 0) {
       return Optional.empty();
     }
     try {

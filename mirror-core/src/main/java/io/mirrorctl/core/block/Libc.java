@@ -122,30 +122,41 @@ final class Libc {
 
   private Libc() {}
 
+  /** One call of a function; it leaves its errno in the segment. */
+  private interface Call {
+    int run(MemorySegment captured) throws Throwable;
+  }
+
+  /**
+   * Repeats it after EINTR. Calls on the path of a request do that by hand, to allocate nothing.
+   */
+  private static int retrying(String name, Call call) {
+    try {
+      Scratch scratch = SCRATCH.get();
+      int result;
+      do {
+        result = call.run(scratch.captured);
+      } while (scratch.again(result));
+      return (int) scratch.outcome(result);
+    } catch (Throwable t) {
+      throw broken(name, t);
+    }
+  }
+
   /** Opens a file; {@code flags} are O_ constants of this class. */
   static int open(Path path, int flags) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment name = cString(arena, path);
-      Scratch scratch = SCRATCH.get();
-      int fd;
-      do {
-        fd = (int) OPEN.invokeExact(scratch.captured, name, flags | O_CLOEXEC);
-      } while (scratch.again(fd));
-      return (int) scratch.outcome(fd);
-    } catch (Throwable t) {
-      throw broken("open", t);
+      return retrying("open", errno -> (int) OPEN.invokeExact(errno, name, flags | O_CLOEXEC));
     }
   }
 
   /** Opens an empty file that is nowhere but in memory; {@code name} is for people. */
   static int memoryFile(String name) {
     try (Arena arena = Arena.ofConfined()) {
-      Scratch scratch = SCRATCH.get();
-      int fd =
-          (int) MEMFD_CREATE.invokeExact(scratch.captured, arena.allocateFrom(name), MFD_CLOEXEC);
-      return (int) scratch.outcome(fd);
-    } catch (Throwable t) {
-      throw broken("memfd_create", t);
+      MemorySegment text = arena.allocateFrom(name);
+      return retrying(
+          "memfd_create", errno -> (int) MEMFD_CREATE.invokeExact(errno, text, MFD_CLOEXEC));
     }
   }
 
@@ -173,15 +184,9 @@ final class Libc {
   private static int statx(int fd, Path path, MemorySegment into) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment name = cString(arena, path);
-      Scratch scratch = SCRATCH.get();
       int mask = STATX_BASIC_AND_DIOALIGN;
-      int result;
-      do {
-        result = (int) STATX.invokeExact(scratch.captured, fd, name, AT_EMPTY_PATH, mask, into);
-      } while (scratch.again(result));
-      return (int) scratch.outcome(result);
-    } catch (Throwable t) {
-      throw broken("statx", t);
+      return retrying(
+          "statx", errno -> (int) STATX.invokeExact(errno, fd, name, AT_EMPTY_PATH, mask, into));
     }
   }
 
@@ -189,11 +194,8 @@ final class Libc {
   static long fileSystemMagic(int fd) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment into = arena.allocate(256, 8);
-      Scratch scratch = SCRATCH.get();
-      int result = (int) FSTATFS.invokeExact(scratch.captured, fd, into);
-      return result == 0 ? into.get(LONG, 0) : scratch.outcome(result);
-    } catch (Throwable t) {
-      throw broken("fstatfs", t);
+      int result = retrying("fstatfs", errno -> (int) FSTATFS.invokeExact(errno, fd, into));
+      return result == 0 ? into.get(LONG, 0) : result;
     }
   }
 
@@ -272,16 +274,7 @@ final class Libc {
 
   /** Sets the size of a file; what it gets besides reads as zeroes. */
   static int truncate(int fd, long bytes) {
-    try {
-      Scratch scratch = SCRATCH.get();
-      int result;
-      do {
-        result = (int) FTRUNCATE.invokeExact(scratch.captured, fd, bytes);
-      } while (scratch.again(result));
-      return (int) scratch.outcome(result);
-    } catch (Throwable t) {
-      throw broken("ftruncate", t);
-    }
+    return retrying("ftruncate", errno -> (int) FTRUNCATE.invokeExact(errno, fd, bytes));
   }
 
   /** The resulting file position means nothing: all reading and writing here is positional. */
@@ -307,45 +300,26 @@ final class Libc {
 
   private static int setLock(int fd, int command, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
-      Scratch scratch = SCRATCH.get();
       MemorySegment lock = lock(arena, type, start, length);
-      int result;
-      do {
-        result = (int) FCNTL.invokeExact(scratch.captured, fd, command, lock);
-      } while (scratch.again(result));
-      return (int) scratch.outcome(result);
-    } catch (Throwable t) {
-      throw broken("fcntl", t);
+      return retrying("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, command, lock));
     }
   }
 
   /** 1 if a lock of somebody else keeps this one from being set, 0 if none does. */
   static int wouldConflict(int fd, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
-      Scratch scratch = SCRATCH.get();
       MemorySegment lock = lock(arena, type, start, length);
-      int result = (int) FCNTL.invokeExact(scratch.captured, fd, OFD_GETLK, lock);
+      int result = retrying("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, OFD_GETLK, lock));
       if (result != 0) {
-        return (int) scratch.outcome(result);
+        return result;
       }
       return lock.get(ValueLayout.JAVA_SHORT, 0) == LOCK_NONE ? 0 : 1;
-    } catch (Throwable t) {
-      throw broken("fcntl", t);
     }
   }
 
   /** An ioctl that fills or takes {@code argument}. */
   static int ioctl(int fd, long request, MemorySegment argument) {
-    try {
-      Scratch scratch = SCRATCH.get();
-      int result;
-      do {
-        result = (int) IOCTL.invokeExact(scratch.captured, fd, request, argument);
-      } while (scratch.again(result));
-      return (int) scratch.outcome(result);
-    } catch (Throwable t) {
-      throw broken("ioctl", t);
-    }
+    return retrying("ioctl", errno -> (int) IOCTL.invokeExact(errno, fd, request, argument));
   }
 
   /**
@@ -402,7 +376,8 @@ final class Libc {
     return link(name, shape, Linker.Option.captureCallState("errno"));
   }
 
-  private static MethodHandle variadic(String name, int fixed, FunctionDescriptor shape) {
+  /** A function whose errno is captured, with so many arguments before the variable ones. */
+  static MethodHandle variadic(String name, int fixed, FunctionDescriptor shape) {
     return link(
         name,
         shape,

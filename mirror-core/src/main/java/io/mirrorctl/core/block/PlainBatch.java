@@ -1,8 +1,11 @@
 package io.mirrorctl.core.block;
 
-/** What devices have begun by themselves. */
+import java.util.ArrayList;
+import java.util.List;
+
+/** A batch for devices that begin their transfers themselves: see {@link Batch#onSubmit}. */
 final class PlainBatch implements Batch {
-  private final SubmitHooks hooks = new SubmitHooks();
+  private final List<Runnable> hooks = new ArrayList<>();
 
   @Override
   public boolean hasRoom() {
@@ -11,11 +14,15 @@ final class PlainBatch implements Batch {
 
   @Override
   public void onSubmit(Runnable begin) {
-    hooks.add(begin);
+    if (!hooks.contains(begin)) { // a few devices
+      hooks.add(begin);
+    }
   }
 
   @Override
   public void submit() {
-    hooks.begin();
+    while (!hooks.isEmpty()) {
+      hooks.removeFirst().run();
+    }
   }
 }

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.block;
 
-import com.google.common.base.Throwables;
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
 import java.lang.foreign.Linker;
@@ -16,7 +15,6 @@ import java.lang.invoke.VarHandle;
  *
  * <p>Threading: an object is used by one thread at a time; it keeps the place for the errno.
  */
-@SuppressWarnings("restricted") // calling C is what this class is for
 final class Syscall {
   static final int IO_SETUP = number(206, 0);
   static final int IO_DESTROY = number(207, 1);
@@ -29,23 +27,12 @@ final class Syscall {
   private static final VarHandle ERRNO = CAPTURE.varHandle(PathElement.groupElement("errno"));
 
   private static final MethodHandle SYSCALL =
-      link(
-          "syscall",
-          FunctionDescriptor.of(LONG, LONG, LONG, LONG, LONG, LONG, LONG, LONG),
-          Linker.Option.firstVariadicArg(1));
+      Libc.variadic(
+          "syscall", 1, FunctionDescriptor.of(LONG, LONG, LONG, LONG, LONG, LONG, LONG, LONG));
   private final MemorySegment captured = Arena.ofAuto().allocate(CAPTURE);
 
   private static int number(int x86, int aarch64) {
     return System.getProperty("os.arch").equals("aarch64") ? aarch64 : x86;
-  }
-
-  private static MethodHandle link(
-      String name, FunctionDescriptor shape, Linker.Option... options) {
-    Linker linker = Linker.nativeLinker();
-    Linker.Option[] all = new Linker.Option[options.length + 1];
-    System.arraycopy(options, 0, all, 1, options.length);
-    all[0] = Linker.Option.captureCallState("errno");
-    return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), shape, all);
   }
 
   /** What the call returned, or minus the errno; EINTR too is for the caller. */
@@ -54,7 +41,7 @@ final class Syscall {
       long result = (long) SYSCALL.invokeExact(captured, (long) number, a, b, c, d, e, f);
       return outcome(result);
     } catch (Throwable t) {
-      throw broken(t);
+      throw Libc.broken("syscall", t);
     }
   }
 
@@ -65,10 +52,5 @@ final class Syscall {
 
   private long outcome(long result) {
     return result == -1 ? -(int) ERRNO.get(captured, 0L) : result;
-  }
-
-  private static Error broken(Throwable cause) {
-    Throwables.throwIfUnchecked(cause);
-    return new AssertionError("a system call", cause);
   }
 }

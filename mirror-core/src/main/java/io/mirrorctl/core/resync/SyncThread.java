@@ -17,6 +17,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
 
 /**
  * Keeps the members of one array equal: copies whenever the array says there is work, scrubs when
@@ -87,38 +88,25 @@ public final class SyncThread implements AutoCloseable {
 
   /** What is going on; empty if nothing is. */
   public Optional<SyncProgress> progress() {
-    lock.lock();
-    try {
-      return Optional.ofNullable(running).map(action -> action.progress(paused));
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> Optional.ofNullable(running).map(action -> action.progress(paused)));
   }
 
   /**
    * Whether nothing is going on and nothing is left to do; false while a failed pass is retried.
    */
   public boolean isIdle() {
-    lock.lock();
-    try {
-      return running == null
-          && requested == null
-          && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue()));
-    } finally {
-      lock.unlock();
-    }
+    return locked(() ->
+        running == null
+            && requested == null
+            && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue())));
   }
 
   /** As {@link #isIdle}, but the making of checksums does not count. */
   public boolean isSettled() {
-    lock.lock();
-    try {
-      return (running == null || running == fill)
-          && requested == null
-          && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone()));
-    } finally {
-      lock.unlock();
-    }
+    return locked(() ->
+        (running == null || running == fill)
+            && requested == null
+            && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone())));
   }
 
   private boolean isDone() {
@@ -126,12 +114,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   public SyncSpeed speed() {
-    lock.lock();
-    try {
-      return speed;
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> speed);
   }
 
   public void speed(SyncSpeed next) {
@@ -147,12 +130,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   public boolean isPaused() {
-    lock.lock();
-    try {
-      return paused;
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> paused);
   }
 
   /**
@@ -226,6 +204,15 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
+  private <T> T locked(Supplier<T> question) {
+    lock.lock();
+    try {
+      return question.get();
+    } finally {
+      lock.unlock();
+    }
+  }
+
   private void run() {
     try {
       while (awaitWork()) {
@@ -294,22 +281,12 @@ public final class SyncThread implements AutoCloseable {
 
   /** Whether the making of checksums has to make way. */
   boolean isOtherWaiting() {
-    lock.lock();
-    try {
-      return requested != null || array.sync().isHeld() || !isDone();
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> requested != null || array.sync().isHeld() || !isDone());
   }
 
   /** Whether a scrub has to make way. */
   boolean isCopyWaiting() {
-    lock.lock();
-    try {
-      return isCopyDue() && !isDone();
-    } finally {
-      lock.unlock();
-    }
+    return locked(() -> isCopyDue() && !isDone());
   }
 
   private void work() throws InterruptedException {

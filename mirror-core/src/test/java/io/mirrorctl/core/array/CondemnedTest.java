@@ -3,6 +3,8 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.Condemned.Losses;
+import io.mirrorctl.core.array.Condemned.Verdict;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;

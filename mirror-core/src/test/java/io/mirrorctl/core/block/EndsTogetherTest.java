@@ -2,6 +2,7 @@ package io.mirrorctl.core.block;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.Submissions.EndsTogether;
 import org.junit.jupiter.api.Test;
 
 class EndsTogetherTest {

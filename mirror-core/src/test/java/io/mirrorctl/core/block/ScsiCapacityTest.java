@@ -2,6 +2,7 @@ package io.mirrorctl.core.block;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.ScsiQuestion.ScsiCapacity;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 import org.junit.jupiter.api.Test;

@@ -48,8 +48,8 @@ final class PlantedBugs {
               "A7",
               "a dead node's bits are read from a member that is being filled",
               "core/array/SlotStorage",
-              "return members.current().inSync().stream()",
-              "return members.current().receiving().reversed().stream().limit(1)"),
+              "void load(int other, WriteIntentBitmap bitmap) throws IOException { for (Leg leg : members.readable()) {",
+              "void load(int other, WriteIntentBitmap bitmap) throws IOException { for (Leg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
           bug(
               "A8",
               "pages of slots other than 0 are not written",
@@ -400,8 +400,8 @@ final class PlantedBugs {
               "lasting",
               "an update that is to be durable is not",
               "core/array/AlignedRequests",
-              "data.writeHeld(start, around.position(0).limit(span), durability(options));",
-              "data.writeHeld(start, around.position(0).limit(span), WriteOption.NONE);"),
+              "rewrite(offset, length, update, durability(options));",
+              "rewrite(offset, length, update, WriteOption.NONE);"),
           bug(
                   "unknown",
                   "who comes after a death writes where the dead may have copied",
