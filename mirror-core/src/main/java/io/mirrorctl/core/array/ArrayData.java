@@ -176,6 +176,13 @@ final class ArrayData {
     checksums.verify(offset, all, rangeHeld);
   }
 
+  /** The same into a new buffer, for a caller that has the range. */
+  ByteBuffer readHeld(long offset, int length) throws IOException {
+    ByteBuffer read = ByteBuffer.allocate(length);
+    read(offset, read, true);
+    return read.flip();
+  }
+
   private void readParts(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     long at = offset;
     int end = into.limit();

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.RedoArea;
@@ -27,8 +26,6 @@ public final class ArrayRedo {
 
   private final ArrayParts parts;
   private final ArrayData data;
-  private final RangeLock ranges;
-  private final AlignedBuffers buffers;
   private final ClusterPort cluster;
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
@@ -39,8 +36,6 @@ public final class ArrayRedo {
   ArrayRedo(ArrayParts parts, ArrayData data) {
     this.parts = parts;
     this.data = data;
-    this.ranges = parts.ranges();
-    this.buffers = parts.buffers();
     this.cluster = parts.cluster();
     this.uuid = parts.uuid();
   }
@@ -69,22 +64,15 @@ public final class ArrayRedo {
   }
 
   RedoPlace place(RedoArea where, int number) {
-    return new RedoPlace(data, buffers, where, number, uuid);
+    return new RedoPlace(data, where, number, uuid);
   }
 
   /** The area that the array's data says it has. */
   Optional<RedoArea> find() throws IOException {
     long at = RedoArea.labelAt(data.wholeBytes());
-    if (at <= 0) {
-      return Optional.empty();
-    }
-    ByteBuffer label = buffers.acquire(RedoArea.BLOCK_BYTES);
-    try {
-      data.read(at, label, true);
-      return RedoCodec.area(label.flip(), uuid, data.wholeBytes());
-    } finally {
-      buffers.release(label);
-    }
+    return at <= 0
+        ? Optional.empty()
+        : RedoCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
   }
 
   /** It is no data of anybody, and clients do not see it from now on. */
@@ -149,15 +137,10 @@ public final class ArrayRedo {
   }
 
   private void fillWithZeroes(RedoArea where) throws IOException {
-    ByteBuffer zeroes = buffers.acquire(where.mostBytes());
-    try {
-      zeroes.put(0, new byte[where.mostBytes()]);
-      for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
-        zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
-        data.goOnWriting(at, zeroes);
-      }
-    } finally {
-      buffers.release(zeroes);
+    ByteBuffer zeroes = ByteBuffer.allocate(where.mostBytes());
+    for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
+      zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
+      data.goOnWriting(at, zeroes);
     }
   }
 
@@ -210,7 +193,7 @@ public final class ArrayRedo {
 
   private void make(RedoArea made, boolean force) throws IOException {
     long start = made.start();
-    try (var _ = ranges.acquire(behind(start))) {
+    try (var _ = parts.ranges().acquire(behind(start))) {
       if (!force) {
         OptionalLong used = firstData(made.start(), made.end());
         if (used.isPresent()) {
@@ -247,32 +230,20 @@ public final class ArrayRedo {
 
   /** The block of the first byte that is not zero. */
   private OptionalLong firstData(long from, long to) throws IOException {
-    ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES);
-    try {
-      for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
-        data.read(at, block.clear().limit(RedoArea.BLOCK_BYTES), true);
-        if (block.flip().mismatch(ByteBuffer.allocate(RedoArea.BLOCK_BYTES)) >= 0) {
-          return OptionalLong.of(at);
-        }
+    for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
+      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoPlace.ZEROES)) {
+        return OptionalLong.of(at);
       }
-      return OptionalLong.empty();
-    } finally {
-      buffers.release(block);
     }
+    return OptionalLong.empty();
   }
 
   private void label(RedoArea where, boolean isThere) throws IOException {
-    ByteBuffer label = buffers.acquire(RedoArea.BLOCK_BYTES);
-    try {
-      if (isThere) {
-        RedoCodec.encodeInto(label, where, uuid);
-      } else {
-        label.put(0, new byte[RedoArea.BLOCK_BYTES]);
-      }
-      data.goOnWriting(where.label(), label);
-    } finally {
-      buffers.release(label);
+    ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
+    if (isThere) {
+      RedoCodec.encodeInto(label, where, uuid);
     }
+    data.goOnWriting(where.label(), label);
   }
 
   /**
@@ -299,7 +270,7 @@ public final class ArrayRedo {
   }
 
   private void erase(RedoArea gone) throws IOException {
-    try (var _ = ranges.acquire(behind(gone.start()))) {
+    try (var _ = parts.ranges().acquire(behind(gone.start()))) {
       usable = false;
       fillWithZeroes(gone);
       label(gone, false); // last: until then there is an area

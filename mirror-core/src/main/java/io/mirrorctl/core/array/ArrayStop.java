@@ -17,7 +17,6 @@ final class ArrayStop {
   private final ArrayRedo redo;
   private final Checksums checksums;
   private final MemberChanges members;
-  private final MemberWrites writes;
   private final ClusterPort cluster;
   private final ArrayData data;
   private final Superblocks superblocks;
@@ -29,7 +28,6 @@ final class ArrayStop {
     this.redo = redo;
     this.checksums = checksums;
     this.members = parts.members();
-    this.writes = parts.writes();
     this.cluster = parts.cluster();
     this.data = data;
     this.superblocks = parts.superblocks();
@@ -82,7 +80,7 @@ final class ArrayStop {
     data.refuseWrites();
     redo.tidy();
     checksums.work().stop();
-    writes.flushReceivers();
+    parts.writes().flushReceivers();
     members.awaitSettled();
     parts.bitmap().flushClean();
     if (cluster.isShared()) {
@@ -111,7 +109,7 @@ final class ArrayStop {
 
   /** Clean, or from where a resync has to begin. */
   private long offsetAtStop() {
-    if (writes.isDoubtful()) {
+    if (parts.writes().isDoubtful()) {
       return 0;
     }
     OptionalLong needed = parts.bitmap().nextNeeded(0);

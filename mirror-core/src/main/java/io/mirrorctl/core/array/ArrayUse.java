@@ -24,9 +24,9 @@ import java.util.function.LongSupplier;
 final class ArrayUse {
   private static final System.Logger LOG = System.getLogger(ArrayUse.class.getName());
 
+  private final ArrayParts parts;
   private final Checksums checksums;
   private final ArrayStop stop;
-  private final ArrayParts parts;
   private final MemberChanges members;
   private final ClusterPort cluster;
   private final ArrayOptions options;

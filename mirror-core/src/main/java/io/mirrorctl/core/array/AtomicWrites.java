@@ -7,7 +7,6 @@ import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.UnfinishedWriteException;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.RedoArea;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -34,19 +33,15 @@ final class AtomicWrites {
   private final ArrayRedo redo;
   private final ArrayParts parts;
   private final ArrayData data;
-  private final RangeLock ranges;
   private final AlignedBuffers buffers;
   private final int own;
-  private final Env env;
 
   AtomicWrites(ArrayRedo redo, ArrayParts parts, ArrayData data) {
     this.redo = redo;
     this.parts = parts;
     this.data = data;
-    this.ranges = parts.ranges();
     this.buffers = parts.buffers();
     this.own = parts.cluster().slot();
-    this.env = parts.env();
   }
 
   boolean arePossible() {
@@ -79,7 +74,7 @@ final class AtomicWrites {
               .formatted(parts.name(), length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
-    try (var _ = ranges.acquire(data.checksums().toHold(start, span), place.range())) {
+    try (var _ = parts.ranges().acquire(data.checksums().toHold(start, span), place.range())) {
       data.checkNotStopping();
       if (!redo.area().equals(Optional.of(area))) { // it was given back, and may be elsewhere now
         throw missing();
@@ -132,7 +127,7 @@ final class AtomicWrites {
       throws IOException {
     boolean kept = false;
     try {
-      uninterruptibly(() -> place.put(block, start, env.wallClock().millis()));
+      uninterruptibly(() -> place.put(block, start, parts.env().wallClock().millis()));
       kept = true;
       ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
       uninterruptibly(() -> data.goOnWriting(start, written));
@@ -162,15 +157,13 @@ final class AtomicWrites {
   }
 
   /** What cannot be written may be so just because it never was. */
-  private boolean isThere(long start, ByteBuffer old) throws IOException {
-    ByteBuffer now = buffers.acquire(old.limit());
+  private boolean isThere(long start, ByteBuffer old) {
+    ByteBuffer now = ByteBuffer.allocate(old.limit());
     try {
-      uninterruptibly(() -> data.read(start, now.clear().limit(old.limit()), true));
+      uninterruptibly(() -> data.read(start, now.clear(), true));
       return now.flip().equals(old);
     } catch (IOException e) {
       return false;
-    } finally {
-      buffers.release(now);
     }
   }
 

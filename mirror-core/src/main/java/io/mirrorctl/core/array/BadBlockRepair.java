@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -23,13 +22,11 @@ final class BadBlockRepair {
   private final MemberChanges members;
   private final IoGate gate;
   private final ReadRepair repair;
-  private final AlignedBuffers buffers;
 
   BadBlockRepair(ArrayParts parts, ReadRepair repair) {
     this.members = parts.members();
     this.gate = parts.gate();
     this.repair = repair;
-    this.buffers = parts.buffers();
   }
 
   /**
@@ -72,15 +69,14 @@ final class BadBlockRepair {
   }
 
   private boolean isKept(Leg leg, SectorRange piece, String word) throws IOException {
-    ByteBuffer data = buffers.acquire((int) piece.lengthBytes());
-    ByteBuffer again = buffers.acquire((int) piece.lengthBytes());
+    ByteBuffer data = ByteBuffer.allocate((int) piece.lengthBytes());
     try {
       read(piece, data, word);
       data.flip();
       gate.enter();
       try {
         return members.readable(leg.member()).isPresent()
-            && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data, again)).isEmpty();
+            && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
       } finally {
         gate.exit();
       }
@@ -89,9 +85,6 @@ final class BadBlockRepair {
         throw e;
       }
       return false; // nobody holds it
-    } finally {
-      buffers.release(data);
-      buffers.release(again);
     }
   }
 
@@ -124,9 +117,9 @@ final class BadBlockRepair {
     }
   }
 
-  private static void rewrite(Member member, SectorRange piece, ByteBuffer data, ByteBuffer again)
+  private static void rewrite(Member member, SectorRange piece, ByteBuffer data)
       throws IOException {
     member.overwrite(piece.startBytes(), data.duplicate(), WriteOption.ONLY_DURABLE);
-    ReadRepair.checkKept(member, piece, data, again);
+    ReadRepair.checkKept(member, piece, data);
   }
 }

@@ -69,17 +69,13 @@ final class ChecksumStorage {
     MemberSet set = parts.members().current();
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelAt(bytes);
-    ByteBuffer block = parts.buffers().acquire(BLOCK_BYTES);
-    try {
-      return set.inSync().stream()
-          .filter(leg ->
-              leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
-          .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
-          .flatMap(_ -> ChecksumCodec.label(block, parts.uuid(), bytes, slots).stream())
-          .toList();
-    } finally {
-      parts.buffers().release(block);
-    }
+    ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
+    return set.inSync().stream()
+        .filter(leg ->
+            leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
+        .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
+        .flatMap(_ -> ChecksumCodec.label(block, parts.uuid(), bytes, slots).stream())
+        .toList();
   }
 
   /** Writes the label, or zeroes in its place; durably. */

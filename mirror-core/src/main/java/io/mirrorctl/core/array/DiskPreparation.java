@@ -5,7 +5,6 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockPlaces;
 import io.mirrorctl.core.format.BitmapArea;
@@ -31,12 +30,10 @@ import java.util.Optional;
 final class DiskPreparation {
   private final ArrayParts parts;
   private final Checksums checksums;
-  private final Env env;
 
   DiskPreparation(ArrayParts parts, Checksums checksums) {
     this.parts = parts;
     this.checksums = checksums;
-    this.env = parts.env();
   }
 
   /**
@@ -46,7 +43,7 @@ final class DiskPreparation {
    */
   void check(BlockDevice device, boolean force) throws IOException {
     checkFree(device, force);
-    ClaimGuard.check(device, env);
+    ClaimGuard.check(device, parts.env());
   }
 
   private void checkFree(BlockDevice device, boolean force) throws IOException {
@@ -87,7 +84,7 @@ final class DiskPreparation {
             .without(Feature.BAD_BLOCKS)
             .dataSize(room)
             .devNumber(freeNumber(set))
-            .deviceUuid(env.randomUuid())
+            .deviceUuid(parts.env().randomUuid())
             .devflags(0)
             .cntCorrectedRead(0)
             .recoveryOffset(0)

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapArea;
@@ -44,25 +43,21 @@ final class EmptySlot {
   private static void write(
       BlockDevice device, BitmapArea area, int slot, BitmapHeader header, Trace trace, byte bits)
       throws IOException {
-    ByteBuffer page = AlignedBuffers.shared().acquire(PAGE_BYTES);
-    try {
-      long end = BitmapHeaderCodec.BYTES + area.geometry().bitmapBytes();
-      for (long number = 0; number < area.geometry().pages(); number++) {
-        fill(page, end - number * PAGE_BYTES, bits);
-        if (number == 0) {
-          page.put(0, BitmapHeaderCodec.encode(header), 0, BitmapHeaderCodec.BYTES);
-        }
-        boolean isLast = number == area.geometry().pages() - 1;
-        if (isLast && trace.isKnown() && Trace.hasRoom(area.geometry().chunks())) {
-          trace.encodeInto(page);
-        }
-        device.write(
-            area.pageOffsetBytes(slot, number),
-            page.duplicate().position(0).limit(PAGE_BYTES),
-            WriteOption.NONE);
+    ByteBuffer page = ByteBuffer.allocate(PAGE_BYTES);
+    long end = BitmapHeaderCodec.BYTES + area.geometry().bitmapBytes();
+    for (long number = 0; number < area.geometry().pages(); number++) {
+      fill(page, end - number * PAGE_BYTES, bits);
+      if (number == 0) {
+        page.put(0, BitmapHeaderCodec.encode(header), 0, BitmapHeaderCodec.BYTES);
       }
-    } finally {
-      AlignedBuffers.shared().release(page);
+      boolean isLast = number == area.geometry().pages() - 1;
+      if (isLast && trace.isKnown() && Trace.hasRoom(area.geometry().chunks())) {
+        trace.encodeInto(page);
+      }
+      device.write(
+          area.pageOffsetBytes(slot, number),
+          page.duplicate().position(0).limit(PAGE_BYTES),
+          WriteOption.NONE);
     }
   }
 

@@ -1,7 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.Superblock;
@@ -34,7 +32,8 @@ final class IncomingDisk {
    * @param again whether it bears an announcement that a dead node left, which is not to come back
    */
   static IncomingDisk show(Member member, boolean again) throws IOException {
-    byte[] before = read(member);
+    byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
+    member.device().read(place(member), ByteBuffer.wrap(before));
     var announced = new IncomingDisk(member, again ? new byte[before.length] : before);
     announced.show();
     return announced;
@@ -67,12 +66,7 @@ final class IncomingDisk {
   /** Brings back what was there, unless another program has written there since. */
   void takeBack() throws IOException {
     if (isShown() && isThere()) {
-      ByteBuffer block = AlignedBuffers.shared().acquire(before.length);
-      try {
-        member.device().write(place(member), block.put(0, before), WriteOption.ONLY_DURABLE);
-      } finally {
-        AlignedBuffers.shared().release(block);
-      }
+      member.device().write(place(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);
     }
   }
 
@@ -94,19 +88,6 @@ final class IncomingDisk {
 
   private void show() throws IOException {
     Superblocks.store(member.device(), member.superblock());
-  }
-
-  private static byte[] read(Member member) throws IOException {
-    BlockDevice device = member.device();
-    byte[] block = new byte[SuperblockCodec.BLOCK_BYTES];
-    ByteBuffer aligned = AlignedBuffers.shared().acquire(block.length);
-    try {
-      device.read(place(member), aligned);
-      aligned.get(0, block);
-    } finally {
-      AlignedBuffers.shared().release(aligned);
-    }
-    return block;
   }
 
   private static long place(Member member) {

@@ -2,7 +2,6 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.bitmap.BitmapPage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -141,12 +140,9 @@ final class MemberProof {
       return false;
     }
     long sector = own.get().superOffset() + own.get().bitmapOffset();
-    return readPage(
-        disk::read,
-        sector * SectorRange.SECTOR_BYTES,
-        page ->
-            BitmapHeaderCodec.decode(page) instanceof BitmapHeaderRead.Valid valid
-                && valid.header().uuid().equals(array));
+    ByteBuffer page = readPage(disk::read, sector * SectorRange.SECTOR_BYTES);
+    return BitmapHeaderCodec.decode(page) instanceof BitmapHeaderRead.Valid valid
+        && valid.header().uuid().equals(array);
   }
 
   /** The slot of a node that has left a trace on all members but not on this disk. */
@@ -224,18 +220,12 @@ final class MemberProof {
       throws IOException {
     long last =
         SlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
-    return readPage(read, last, Trace::ofPage);
+    return Trace.ofPage(readPage(read, last));
   }
 
-  private interface Look<T> {
-    T at(ByteBuffer page);
-  }
-
-  private static <T> T readPage(Read read, long offset, Look<T> look) throws IOException {
-    ByteBuffer page = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
+  private static ByteBuffer readPage(Read read, long offset) throws IOException {
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
     read.run(offset, page);
-    T seen = look.at(page.clear().limit(BitmapPage.BYTES));
-    AlignedBuffers.shared().release(page); // not after a failure, which may leave it in use
-    return seen;
+    return page.clear();
   }
 }

@@ -35,8 +35,8 @@ import java.util.function.BooleanSupplier;
 public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
 
-  private final MemberChanges members;
   private final ArrayParts parts;
+  private final MemberChanges members;
   private final ClusterPort cluster;
   private final RemovedDisks removed;
   private final ArrayControl control;

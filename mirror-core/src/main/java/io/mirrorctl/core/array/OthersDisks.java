@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimRead;
 import java.io.IOException;
@@ -25,7 +24,6 @@ final class OthersDisks {
   private final ArrayParts parts;
   private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
-  private final Env env;
   private final Map<Place, Seen> seen = new HashMap<>();
 
   private record Place(Member member, int slot) {}
@@ -56,7 +54,6 @@ final class OthersDisks {
     this.parts = parts;
     this.cluster = parts.cluster();
     this.claimant = cluster.claimant().orElseThrow();
-    this.env = parts.env();
   }
 
   /**
@@ -78,7 +75,7 @@ final class OthersDisks {
       }
       members = members.stream().filter(m -> sights.get(m) == Sight.NOT_YET_KNOWN).toList();
       if (!members.isEmpty()) {
-        ClaimWatch.rest(env, "other nodes use the same disks");
+        ClaimWatch.rest(parts.env(), "other nodes use the same disks");
       }
     }
   }
@@ -104,7 +101,7 @@ final class OthersDisks {
   }
 
   private Sight look(Place place, long incarnation, ClaimRead read) throws IOException {
-    long now = env.millis();
+    long now = parts.env().millis();
     Seen before = seen.get(place);
     if (before != null && !before.read().equals(read) && isOf(incarnation, read)) {
       return Sight.SAME_DISK;

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -30,31 +29,23 @@ import java.util.function.Predicate;
  * rest in its bad-block log. A source that does not match its checksums is mended first.
  */
 final class RangeCopy {
+  private final ArrayParts parts;
   private final MemberChanges members;
   private final IoGate gate;
-  private final RangeLock ranges;
-  private final MemberWrites writes;
   private final ReadRepair repair;
   private final Checksums checksums;
   private final ReadPolicy policy;
-  private final ArrayParts parts;
   private final LateData late;
-  private final LargestSector unit;
-  private final AlignedBuffers buffers;
   private final Executor io;
 
   RangeCopy(ArrayParts parts, ReadRepair repair, Checksums checksums) {
+    this.parts = parts;
     this.members = parts.members();
     this.gate = parts.gate();
-    this.ranges = parts.ranges();
-    this.writes = parts.writes();
     this.repair = repair;
     this.checksums = checksums;
     this.policy = parts.options().readPolicy();
-    this.parts = parts;
     this.late = new LateData(parts.cluster().late());
-    this.unit = parts.unit();
-    this.buffers = parts.buffers();
     this.io = parts.env().io();
   }
 
@@ -96,15 +87,15 @@ final class RangeCopy {
   }
 
   private long pieceSectors() {
-    return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
+    return Math.max(BadBlocks.PIECE_SECTORS, parts.unit().sectors());
   }
 
   private Result copyAtOnce(SectorRange range, Predicate<Leg> wanted) throws IOException {
-    ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
-    try (var _ = ranges.acquire(range)) {
+    ByteBuffer buffer = parts.buffers().acquire((int) range.lengthBytes());
+    try (var _ = parts.ranges().acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       // a member with larger sectors may have come in since they were logged
-      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
+      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(parts.unit().sectors());
       List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
       Result result = areLogged(lost, filled) ? Result.DONE : Result.CHANGED;
       for (SectorRange part : members.current().alike(all.without(lost))) {
@@ -119,7 +110,7 @@ final class RangeCopy {
       }
       return result;
     } finally {
-      buffers.release(buffer);
+      parts.buffers().release(buffer);
     }
   }
 
@@ -205,7 +196,7 @@ final class RangeCopy {
   private Result ended(List<Legs.Failure> failures, Map<Member, BadBlockLog> overwritten)
       throws IOException {
     if (!failures.isEmpty()) {
-      failures.forEach(writes::lose);
+      failures.forEach(parts.writes()::lose);
       return Result.CHANGED;
     }
     members.unlog(overwritten);

@@ -1,7 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -15,7 +13,6 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
-import java.util.function.Consumer;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
@@ -27,28 +24,18 @@ import org.jspecify.annotations.Nullable;
  * read-only array nothing is mended.
  */
 final class ReadRepair {
+  private final ArrayParts parts;
   private final MemberChanges members;
   private final IoGate gate;
-  private final RangeLock ranges;
-  private final MemberWrites writes;
-  private final ClusterPort cluster;
-  private final WriteIntentBitmap bitmap;
-  private final AlignedBuffers buffers;
   private final ArrayOptions options;
   private final LargestSector unit;
-  private final Consumer<ArrayEvent> events;
 
   ReadRepair(ArrayParts parts) {
+    this.parts = parts;
     this.members = parts.members();
     this.gate = parts.gate();
-    this.ranges = parts.ranges();
-    this.writes = parts.writes();
-    this.cluster = parts.cluster();
-    this.bitmap = parts.bitmap();
-    this.buffers = parts.buffers();
     this.options = parts.options();
     this.unit = parts.unit();
-    this.events = parts.events();
   }
 
   /**
@@ -60,16 +47,16 @@ final class ReadRepair {
   void read(Legs.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     if (rangeHeld) {
-      readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
+      readHeld(failure, offset, into, failure.leg().member(), !parts.isShared());
       return;
     }
     SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
-    try (ClusterPort.Permit permit = cluster.beginRepair()) {
+    try (ClusterPort.Permit permit = parts.cluster().beginRepair()) {
       try {
         // rewriting beside another node's writes would undo them
         permit.announce(List.of(ClusterPort.Window.of(range)));
-        try (var _ = ranges.acquire(range)) {
-          boolean same = !bitmap.isAnyNeeded(range); // else a write failed in between
+        try (var _ = parts.ranges().acquire(range)) {
+          boolean same = !parts.bitmap().isAnyNeeded(range); // else a write failed in between
           readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
         }
       } finally {
@@ -131,7 +118,7 @@ final class ReadRepair {
 
   /** Whether the disk can be read elsewhere: else an error may say nothing of the place. */
   private boolean answers(Member member) throws IOException {
-    ByteBuffer superblock = buffers.acquire(BadBlocks.PIECE_BYTES);
+    ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
     gate.enter();
     try {
       member
@@ -142,7 +129,6 @@ final class ReadRepair {
       return false;
     } finally {
       gate.exit();
-      buffers.release(superblock);
     }
   }
 
@@ -157,7 +143,7 @@ final class ReadRepair {
   private void count(Legs.Failure failure, Errors errors) throws IOException {
     errors.add(failure);
     if (!failure.isOfMedium()) {
-      writes.lose(failure);
+      parts.writes().lose(failure);
       members.awaitSettled();
     }
   }
@@ -277,7 +263,7 @@ final class ReadRepair {
       return new DeviceException(
           IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
     }
-    events.accept(
+    parts.happened(
         new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
     return last.isOfMedium()
         ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
@@ -295,8 +281,8 @@ final class ReadRepair {
       }
       if (failure != null) {
         // a member that comes back by bitmap lacks it
-        bitmap.markNeeded(SectorRange.coveringBytes(offset, good.remaining()));
-        writes.lose(failure);
+        parts.bitmap().markNeeded(SectorRange.coveringBytes(offset, good.remaining()));
+        parts.writes().lose(failure);
       }
     }
   }
@@ -317,8 +303,8 @@ final class ReadRepair {
   }
 
   /** Throws if what was written does not come back. */
-  static void checkKept(Member member, SectorRange range, ByteBuffer written, ByteBuffer again)
-      throws IOException {
+  static void checkKept(Member member, SectorRange range, ByteBuffer written) throws IOException {
+    ByteBuffer again = ByteBuffer.allocate(written.remaining());
     try {
       member.read(range.startBytes(), again);
     } catch (DeviceException e) {
@@ -334,14 +320,14 @@ final class ReadRepair {
 
   private void rewrite(Member member, SectorRange range, ByteBuffer good, int count)
       throws IOException {
-    ByteBuffer again = buffers.acquire(good.remaining());
-    try {
-      member.write(range.startBytes(), good.duplicate(), WriteOption.ONLY_DURABLE);
-      checkKept(member, range, good, again);
-    } finally {
-      buffers.release(again);
-    }
+    overwrite(member, range, good);
     member.readCorrected();
-    events.accept(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
+    parts.happened(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
+  }
+
+  /** Writes the right data over what a member has, durably, and checks that it keeps them. */
+  static void overwrite(Member member, SectorRange range, ByteBuffer good) throws IOException {
+    member.write(range.startBytes(), good.duplicate(), WriteOption.ONLY_DURABLE);
+    checkKept(member, range, good);
   }
 }

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -15,15 +14,11 @@ import java.util.function.Predicate;
  * the data.
  */
 final class ReaderChoice {
-  private final MemberChanges members;
-  private final RangeLock ranges;
-  private final WriteIntentBitmap bitmap;
+  private final ArrayParts parts;
   private final ReadPolicy policy;
 
   ReaderChoice(ArrayParts parts) {
-    this.members = parts.members();
-    this.ranges = parts.ranges();
-    this.bitmap = parts.bitmap();
+    this.parts = parts;
     this.policy = parts.options().readPolicy();
   }
 
@@ -92,7 +87,7 @@ final class ReaderChoice {
   }
 
   private boolean isUsable(Leg leg, long offset, long length) {
-    return leg.member().canRead(offset, length) && !members.isCondemned(leg.member());
+    return leg.member().canRead(offset, length) && !parts.members().isCondemned(leg.member());
   }
 
   /**
@@ -118,7 +113,7 @@ final class ReaderChoice {
       return true;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return ranges.isFree(range) && !bitmap.isAnyNeeded(range);
+    return parts.ranges().isFree(range) && !parts.bitmap().isAnyNeeded(range);
   }
 
   /**

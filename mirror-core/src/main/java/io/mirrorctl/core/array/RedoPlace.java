@@ -2,7 +2,6 @@ package io.mirrorctl.core.array;
 
 import com.google.common.hash.HashCode;
 import com.google.common.hash.Hashing;
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.RedoArea;
@@ -18,15 +17,16 @@ import java.util.UUID;
  * {@link #range}.
  */
 final class RedoPlace {
+  /** An empty block; its position stays. */
+  static final ByteBuffer ZEROES = ByteBuffer.allocate(RedoArea.BLOCK_BYTES).asReadOnlyBuffer();
+
   private final ArrayData data;
-  private final AlignedBuffers buffers;
   private final RedoArea area;
   private final int number;
   private final UUID array;
 
-  RedoPlace(ArrayData data, AlignedBuffers buffers, RedoArea area, int number, UUID array) {
+  RedoPlace(ArrayData data, RedoArea area, int number, UUID array) {
     this.data = data;
-    this.buffers = buffers;
     this.area = area;
     this.number = number;
     this.array = array;
@@ -56,15 +56,10 @@ final class RedoPlace {
 
   /** Where the data belongs that is kept here, if any; empty if there is none. */
   SectorRange target() throws IOException {
-    ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES);
-    try {
-      data.read(area.place(number), block, true);
-      return RedoCodec.entry(block.flip(), number, area, array)
-          .map(entry -> SectorRange.coveringBytes(entry.offset(), entry.length()))
-          .orElse(new SectorRange(0, 0));
-    } finally {
-      buffers.release(block);
-    }
+    ByteBuffer block = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
+    return RedoCodec.entry(block, number, area, array)
+        .map(entry -> SectorRange.coveringBytes(entry.offset(), entry.length()))
+        .orElse(new SectorRange(0, 0));
   }
 
   /** What is done with a write that may not be in place. */
@@ -87,24 +82,19 @@ final class RedoPlace {
   }
 
   private void read(Use use, boolean forAll) throws IOException {
-    ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES + area.mostBytes());
-    try {
-      data.read(area.place(number), block.limit(RedoArea.BLOCK_BYTES), true);
-      Optional<RedoEntry> entry = RedoCodec.entry(block.flip(), number, area, array);
-      if (entry.isEmpty()) {
-        return;
+    ByteBuffer head = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
+    Optional<RedoEntry> entry = RedoCodec.entry(head.duplicate(), number, area, array);
+    if (entry.isEmpty()) {
+      return;
+    }
+    int length = entry.get().length();
+    ByteBuffer written = data.readHeld(area.place(number) + RedoArea.BLOCK_BYTES, length);
+    if (hash(written).equals(entry.get().hash())) {
+      if (forAll) {
+        spread(
+            ByteBuffer.allocate(head.limit() + length).put(head).put(written.duplicate()).flip());
       }
-      int length = entry.get().length();
-      ByteBuffer written = block.clear().slice(RedoArea.BLOCK_BYTES, length);
-      data.read(area.place(number) + RedoArea.BLOCK_BYTES, written, true);
-      if (hash(written.flip()).equals(entry.get().hash())) {
-        if (forAll) {
-          spread(block.limit(RedoArea.BLOCK_BYTES + length));
-        }
-        use.with(entry.get().offset(), written);
-      }
-    } finally {
-      buffers.release(block);
+      use.with(entry.get().offset(), written);
     }
   }
 
@@ -118,12 +108,6 @@ final class RedoPlace {
 
   /** Nothing is here from now on, on no member, whatever one of them held; durably. */
   void clear() throws IOException {
-    ByteBuffer zeroes = buffers.acquire(RedoArea.BLOCK_BYTES);
-    try {
-      zeroes.put(new byte[RedoArea.BLOCK_BYTES]).flip();
-      data.goOnWriting(area.place(number), zeroes);
-    } finally {
-      buffers.release(zeroes);
-    }
+    data.goOnWriting(area.place(number), ZEROES.duplicate());
   }
 }

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -20,7 +19,6 @@ import java.util.Optional;
 final class RedoReplay {
   private final ArrayRedo redo;
   private final ArrayData data;
-  private final AlignedBuffers buffers;
   private final ArrayOptions options;
   private final ClusterPort cluster;
   private final List<String> notices = new ArrayList<>();
@@ -31,7 +29,6 @@ final class RedoReplay {
   RedoReplay(ArrayRedo redo, ArrayParts parts, ArrayData data) {
     this.redo = redo;
     this.data = data;
-    this.buffers = parts.buffers();
     this.options = parts.options();
     this.cluster = parts.cluster();
   }
@@ -204,19 +201,14 @@ final class RedoReplay {
 
   /** What is there stays. */
   private void leave(long offset, ByteBuffer written) throws IOException {
-    ByteBuffer now = buffers.acquire(written.remaining());
-    try {
-      data.read(offset, now, true);
-      int same = 0;
-      for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
-        ByteBuffer sector = written.slice(at, SectorRange.SECTOR_BYTES);
-        same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
-      }
-      if (same > 0 && same < written.remaining()) {
-        tell(offset, written, "another program has used the array since");
-      }
-    } finally {
-      buffers.release(now);
+    ByteBuffer now = data.readHeld(offset, written.remaining());
+    int same = 0;
+    for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
+      ByteBuffer sector = written.slice(at, SectorRange.SECTOR_BYTES);
+      same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
+    }
+    if (same > 0 && same < written.remaining()) {
+      tell(offset, written, "another program has used the array since");
     }
   }
 

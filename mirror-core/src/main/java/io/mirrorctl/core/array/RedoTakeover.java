@@ -14,16 +14,14 @@ import java.util.Set;
  * is let in where they wrote; so it waits for nobody, but fails and is tried again.
  */
 final class RedoTakeover {
+  private final ArrayParts parts;
   private final ArrayRedo redo;
   private final ArrayData data;
-  private final RangeLock ranges;
-  private final SuspendList suspended;
 
   RedoTakeover(ArrayRedo redo, ArrayParts parts, ArrayData data) {
+    this.parts = parts;
     this.redo = redo;
     this.data = data;
-    this.ranges = parts.ranges();
-    this.suspended = parts.suspended();
   }
 
   /** See {@link ArrayControl#finishWrite}. */
@@ -32,7 +30,7 @@ final class RedoTakeover {
     if (area.isEmpty()) {
       return;
     }
-    gone.forEach(one -> suspended.suspend(one, List.of()));
+    gone.forEach(one -> parts.suspended().suspend(one, List.of()));
     try {
       finish(redo.place(area.get(), slot));
     } catch (DeviceException e) {
@@ -50,7 +48,7 @@ final class RedoTakeover {
     SectorRange target = place.target();
     checkNotCopied(place.range());
     checkNotCopied(target);
-    try (var _ = ranges.acquire(place.range(), target)) {
+    try (var _ = parts.ranges().acquire(place.range(), target)) {
       place.readForAll(data::goOnWriting);
       place.clear();
     }
@@ -58,7 +56,7 @@ final class RedoTakeover {
 
   /** A node that copies there may need the token to continue, and the caller holds it. */
   private void checkNotCopied(SectorRange range) throws DeviceException {
-    for (List<SectorRange> windows : suspended.windows().values()) {
+    for (List<SectorRange> windows : parts.suspended().windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {
         throw new DeviceException(
             IoFailure.BUSY, "an atomic write is finished when another node does not copy there");

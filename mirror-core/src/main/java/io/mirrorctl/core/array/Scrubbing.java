@@ -27,28 +27,22 @@ import java.util.TreeMap;
  * <p>Threading: any thread.
  */
 public final class Scrubbing {
+  private final ArrayParts parts;
   private final MemberChanges members;
-  private final RangeLock ranges;
-  private final MemberWrites writes;
   private final ReadRepair repair;
   private final BadBlockRepair badBlocks;
   private final ReadPolicy policy;
   private final WriteIntentBitmap bitmap;
-  private final ArrayParts parts;
   private final Checksums checksums;
-  private final LargestSector unit;
 
   Scrubbing(ArrayParts parts, ReadRepair repair, Checksums checksums) {
+    this.parts = parts;
     this.members = parts.members();
-    this.ranges = parts.ranges();
-    this.writes = parts.writes();
     this.repair = repair;
     this.badBlocks = new BadBlockRepair(parts, repair);
     this.policy = parts.options().readPolicy();
     this.bitmap = parts.bitmap();
-    this.parts = parts;
     this.checksums = checksums;
-    this.unit = parts.unit();
   }
 
   /** Whose data a repair takes. */
@@ -94,7 +88,7 @@ public final class Scrubbing {
 
   private SectorRange whole(SectorRange range) {
     return new SectorRange(
-        range.start(), Math.ceilDiv(range.end(), unit.sectors()) * unit.sectors());
+        range.start(), Math.ceilDiv(range.end(), parts.unit().sectors()) * parts.unit().sectors());
   }
 
   /** What is to be looked at from here on: so many sectors, up to the end of a {@link #next}. */
@@ -122,7 +116,7 @@ public final class Scrubbing {
    * @return the ranges that differed, with the members, before any correction
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
-    try (var _ = ranges.acquire(range)) {
+    try (var _ = parts.ranges().acquire(range)) {
       if (correction.isRepair()) {
         badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
       }
@@ -137,7 +131,7 @@ public final class Scrubbing {
    * @return as {@link #check}
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
-    try (var _ = ranges.acquire(range)) {
+    try (var _ = parts.ranges().acquire(range)) {
       List<Mismatch> mismatches = List.of();
       KeptChecksums kept = checksums.kept().orElse(null);
       if (kept != null) {
@@ -267,7 +261,7 @@ public final class Scrubbing {
               leg.member().write(range.startBytes(), good.duplicate(), WriteOption.NONE);
             }
           };
-      writes.write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
+      parts.writes().write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
       note.run();
       everywhere = true;
     } finally {

@@ -25,12 +25,12 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class SharedControl implements ArrayControl {
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
+  private final ArrayParts parts;
   private final MemberChanges members;
   private final IoGate gate;
   private final SlotStorage storage;
   private final WriteIntentBitmap bitmap;
   private final ProposedChange proposed;
-  private final ArrayParts parts;
   private final RemovedDisks removed;
   private final Checksums checksums;
   private final ArrayUse use;

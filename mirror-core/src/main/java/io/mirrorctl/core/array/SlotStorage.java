@@ -3,7 +3,6 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.bitmap.BitmapPage;
 import io.mirrorctl.core.bitmap.BitmapStorage;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -120,13 +119,9 @@ final class SlotStorage implements BitmapStorage {
     if (inMemory) {
       return;
     }
-    ByteBuffer image = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
-    try {
-      bitmap.copyFirstPage(image);
-      writePages(member, List.of(new BitmapPage(0, image)));
-    } finally {
-      AlignedBuffers.shared().release(image);
-    }
+    ByteBuffer image = ByteBuffer.allocate(BitmapPage.BYTES);
+    bitmap.copyFirstPage(image);
+    writePages(member, List.of(new BitmapPage(0, image)));
   }
 
   /** From now on this node answers for the slots of all others too, which are empty. */
@@ -196,21 +191,17 @@ final class SlotStorage implements BitmapStorage {
   void resizeVacantSlots(Member member, BitmapHeader own, BitmapGeometry next, Set<Integer> inUse)
       throws IOException {
     BitmapArea area = area(member.superblock(), next, own.slots());
-    ByteBuffer page = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
-    try {
-      for (int number = 0; number < own.slots(); number++) {
-        if (number == slot || inUse.contains(number)) {
-          continue;
-        }
-        member.device().read(area.pageOffsetBytes(number, 0), page.clear());
-        if (BitmapHeaderCodec.decode(page.clear()) instanceof BitmapHeaderRead.Valid(var header)) {
-          BitmapHeaderCodec.encodeInto(
-              page, header.toBuilder().syncSize(next.syncSizeSectors()).build());
-          member.device().write(area.pageOffsetBytes(number, 0), page, WriteOption.NONE);
-        }
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (int number = 0; number < own.slots(); number++) {
+      if (number == slot || inUse.contains(number)) {
+        continue;
       }
-    } finally {
-      AlignedBuffers.shared().release(page);
+      member.device().read(area.pageOffsetBytes(number, 0), page.clear());
+      if (BitmapHeaderCodec.decode(page.clear()) instanceof BitmapHeaderRead.Valid(var header)) {
+        BitmapHeaderCodec.encodeInto(
+            page, header.toBuilder().syncSize(next.syncSizeSectors()).build());
+        member.device().write(area.pageOffsetBytes(number, 0), page, WriteOption.NONE);
+      }
     }
     member.flush();
   }
@@ -234,14 +225,10 @@ final class SlotStorage implements BitmapStorage {
 
   private void copySlot(int number, Member from, BitmapArea area, Member to) throws IOException {
     BitmapArea source = area(from.superblock(), geometry, area.slots());
-    ByteBuffer page = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
-    try {
-      for (long index = 0; index < geometry.pages(); index++) {
-        from.device().read(source.pageOffsetBytes(number, index), page.clear());
-        to.device().write(area.pageOffsetBytes(number, index), page.flip(), WriteOption.NONE);
-      }
-    } finally {
-      AlignedBuffers.shared().release(page);
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (long index = 0; index < geometry.pages(); index++) {
+      from.device().read(source.pageOffsetBytes(number, index), page.clear());
+      to.device().write(area.pageOffsetBytes(number, index), page.flip(), WriteOption.NONE);
     }
   }
 

@@ -21,21 +21,17 @@ import org.jspecify.annotations.Nullable;
  * <p>Units: bytes of the array, in whole sectors of the members.
  */
 final class StartedRequests {
+  private final ArrayParts parts;
   private final ArrayData data;
-  private final MemberChanges members;
   private final IoGate gate;
-  private final RangeLock ranges;
-  private final MemberWrites writes;
   private final ReadRepair repair;
   private final ReaderChoice readers;
   private final Env env;
 
   StartedRequests(ArrayParts parts, ArrayData data) {
+    this.parts = parts;
     this.data = data;
-    this.members = parts.members();
     this.gate = parts.gate();
-    this.ranges = parts.ranges();
-    this.writes = parts.writes();
     this.repair = data.repair();
     this.readers = new ReaderChoice(parts);
     this.env = parts.env();
@@ -59,7 +55,7 @@ final class StartedRequests {
 
   private boolean write(Batch batch, long offset, ByteBuffer from, Transfer transfer) {
     Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
+        parts.ranges().tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
     if (held.isEmpty()) {
       return false;
     }
@@ -116,11 +112,13 @@ final class StartedRequests {
     }
 
     private MemberWrite onMembers() {
-      return writes.write(
-          counted.range(),
-          MemberWrite.Durable.of(transfer.isDurable()),
-          () -> counted.end(false),
-          new Legs.Write(offset, from, transfer.isDurable()));
+      return parts
+          .writes()
+          .write(
+              counted.range(),
+              MemberWrite.Durable.of(transfer.isDurable()),
+              () -> counted.end(false),
+              new Legs.Write(offset, from, transfer.isDurable()));
     }
 
     @Override
@@ -191,7 +189,7 @@ final class StartedRequests {
       return read(batch, offset, into, transfer, Optional.empty());
     }
     Optional<RangeLock.Hold> held =
-        ranges.tryAcquire(data.checksums().toHold(offset, into.remaining()));
+        parts.ranges().tryAcquire(data.checksums().toHold(offset, into.remaining()));
     if (held.isEmpty()) {
       return false;
     }
@@ -214,7 +212,7 @@ final class StartedRequests {
     boolean started = false;
     try {
       long failedBefore = data.failedWrites();
-      MemberSet set = members.current();
+      MemberSet set = parts.members().current();
       int length = into.remaining();
       ReaderChoice.Part part = readers.parts(set, offset, length, 1, false).getFirst();
       Member member = part.leg().member();
@@ -283,7 +281,7 @@ final class StartedRequests {
     private boolean mayBeUndone() {
       try {
         return data.isRaced(set, part, failedBefore)
-            || (members.isUnsettled() && readers.mayBeUndone(set, part));
+            || (parts.members().isUnsettled() && readers.mayBeUndone(set, part));
       } catch (IOException e) {
         return true;
       }

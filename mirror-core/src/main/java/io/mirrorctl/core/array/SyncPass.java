@@ -17,13 +17,12 @@ import java.util.OptionalLong;
  * <p>Threading: one thread.
  */
 public final class SyncPass {
+  private final ArrayParts parts;
   private final SyncGate syncGate;
   private final MemberChanges members;
-  private final MemberWrites writes;
   private final RangeCopy copy;
   private final Checksums checksums;
   private final WriteIntentBitmap bitmap;
-  private final ClusterPort cluster;
   private final long unitSectors;
   private final MemberSet set;
   private final long losses;
@@ -49,13 +48,12 @@ public final class SyncPass {
       MemberSet set,
       long losses,
       long deaths) {
+    this.parts = parts;
     this.syncGate = parts.syncGate();
     this.members = parts.members();
-    this.writes = parts.writes();
     this.copy = copy;
     this.checksums = checksums;
     this.bitmap = parts.bitmap();
-    this.cluster = parts.cluster();
     this.unitSectors = parts.unit().sectors();
     this.set = set;
     this.losses = losses;
@@ -225,7 +223,7 @@ public final class SyncPass {
     if (filling.isEmpty()) {
       return;
     }
-    writes.flushReceivers();
+    parts.writes().flushReceivers();
     members.change(now -> sameLegs(now) ? withOffsets(now, position) : now);
   }
 
@@ -272,7 +270,7 @@ public final class SyncPass {
   }
 
   private boolean activateIfDone() throws IOException {
-    writes.flushReceivers();
+    parts.writes().flushReceivers();
     List<Member> filled = set.recovering().stream().map(Leg::member).toList();
     if (filled.isEmpty()) {
       return bitmap.neededChunks() == 0;
@@ -282,7 +280,7 @@ public final class SyncPass {
       activated[0] =
           sameLegs(now)
               && bitmap.neededChunks() == 0
-              && cluster.deaths() == deaths; // else bits came up that were not copied
+              && parts.cluster().deaths() == deaths; // else bits came up that were not copied
       return activated[0] ? activate(now, filled) : now;
     });
     return activated[0];

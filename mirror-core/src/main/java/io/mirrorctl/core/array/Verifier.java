@@ -6,7 +6,6 @@ import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockValues;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.ChecksumArea;
@@ -123,26 +122,15 @@ final class Verifier {
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
     Optional<Legs.Failure> failure;
-    ByteBuffer again = parts.buffers().acquire(right.remaining());
+    parts.gate().enter();
     try {
-      parts.gate().enter();
-      try {
-        Optional<Leg> leg = parts.members().readable(member);
-        if (leg.isEmpty()) {
-          return false;
-        }
-        failure =
-            Legs.attempt(
-                leg.get(),
-                _ -> {
-                  member.write(range.startBytes(), right.duplicate(), WriteOption.ONLY_DURABLE);
-                  ReadRepair.checkKept(member, range, right, again.duplicate());
-                });
-      } finally {
-        parts.gate().exit();
+      Optional<Leg> leg = parts.members().readable(member);
+      if (leg.isEmpty()) {
+        return false;
       }
+      failure = Legs.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
     } finally {
-      parts.buffers().release(again);
+      parts.gate().exit();
     }
     if (failure.isPresent()) {
       parts.writes().lose(failure.get());

@@ -395,7 +395,7 @@ public final class WriteIntentBitmap {
 
   /** Writes all pages, for a member that was added or a slot that was loaded. */
   public void rewriteAll() throws IOException {
-    update(() -> slot.writeAll());
+    update(slot::writeAll);
   }
 
   /**
@@ -538,7 +538,7 @@ public final class WriteIntentBitmap {
 
   /** How many pages were written so far, each to all members. */
   public long pagesWritten() {
-    return locked(() -> slot.written());
+    return locked(slot::written);
   }
 
   /** How many chunks have their bit set. */

@@ -118,7 +118,7 @@ final class PlantedBugs {
               "T7",
               "copying and a write of the same place overlap",
               "core/array/RangeCopy",
-              "try (var _ = ranges.acquire(range)) { BadBlockLog",
+              "try (var _ = parts.ranges().acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
           bug(
               "T8",
@@ -279,7 +279,7 @@ final class PlantedBugs {
                   "deaths",
                   "a member is in sync though a node died while it was filled",
                   "core/array/SyncPass",
-                  "&& cluster.deaths() == deaths; // else bits came up that were not copied",
+                  "&& parts.cluster().deaths() == deaths;",
                   ";")
               .harmlessAs(
                   "in one of a thousand lives; `SharedCrashTest.aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan` finds it"),
