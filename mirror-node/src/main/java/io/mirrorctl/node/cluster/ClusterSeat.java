@@ -9,7 +9,6 @@ import io.mirrorctl.dlm.cluster.LateWrites;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.PastLives;
-import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
@@ -97,7 +96,7 @@ public final class ClusterSeat implements Closeable {
             .orElseGet(() ->
                 ZooKeeperOptions.of(
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
-    this.incarnations = new Incarnations(config, self, servers, env, events, sequence, this::store);
+    this.incarnations = new Incarnations(config, self, servers, env, events, sequence);
     embedded.ifPresent(zookeeper -> {
       var _ = zookeeper.ended().thenRun(this::zookeeperEnded);
     });
@@ -137,7 +136,7 @@ public final class ClusterSeat implements Closeable {
     var seat = new ClusterSeat(config, self, env, events, startEmbedded(config));
     boolean taken = false;
     try {
-      seat.place = new Place.In(seat.incarnations.first(unwanted));
+      seat.moveTo(new Place.In(seat.incarnations.first(unwanted)));
       taken = true;
       return seat;
     } finally {
@@ -216,7 +215,7 @@ public final class ClusterSeat implements Closeable {
         return;
       }
       String reason = life.halted().join();
-      place = new Place.Out(reason, env.millis());
+      moveTo(new Place.Out(reason, env.millis()));
       tell(ClusterEvent.halted(config.node(), reason));
       tenants.reversed().forEach(tenant -> tenant.halted(reason));
       close(node);
@@ -251,7 +250,7 @@ public final class ClusterSeat implements Closeable {
         next.node().close();
         return false;
       }
-      place = new Place.In(next);
+      moveTo(new Place.In(next));
       return true;
     } finally {
       lock.unlock();
@@ -312,10 +311,14 @@ public final class ClusterSeat implements Closeable {
         : now;
   }
 
-  private Optional<Store> store() {
-    return place instanceof Place.In(ClusterNode node, var _)
-        ? Optional.of(node.membership().store())
-        : Optional.empty();
+  private void moveTo(Place next) {
+    incarnations
+        .names()
+        .use(
+            next instanceof Place.In(ClusterNode node, var _)
+                ? Optional.of(node.membership().store())
+                : Optional.empty());
+    place = next;
   }
 
   /** What people call a node. May block. */
@@ -437,7 +440,7 @@ public final class ClusterSeat implements Closeable {
       return;
     }
     depart(node -> {
-      place = new Place.Stopping(node, env.millis());
+      moveTo(new Place.Stopping(node, env.millis()));
       node.shutdown();
     });
   }
@@ -450,7 +453,7 @@ public final class ClusterSeat implements Closeable {
   private void depart(Departure departure) throws IOException {
     prepareToLeave();
     keeper.join();
-    store().map(incarnations::farewell).ifPresent(Farewell::leaves);
+    incarnations.names().store().map(incarnations::farewell).ifPresent(Farewell::leaves);
     LeaveLimit running = limit;
     try {
       switch (giveUp()) {
@@ -485,7 +488,7 @@ public final class ClusterSeat implements Closeable {
     lock.lock();
     try {
       Place was = place;
-      place = new Place.Left(env.millis());
+      moveTo(new Place.Left(env.millis()));
       return was;
     } finally {
       lock.unlock();

@@ -19,7 +19,6 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 
 /**
  * Begins the incarnations of this node, one after the other, and keeps what outlasts them: its
@@ -42,9 +41,8 @@ final class Incarnations {
   private final Env env;
   private final Consumer<ClusterEvent> events;
   private final Executor sequence;
-  private final Supplier<Optional<Store>> store;
   private final ClusterEntry entry;
-  private final NodeNames names;
+  private final NodeNames names = new NodeNames();
   private volatile int number;
 
   /** False after a lost arbitration, until the arbiter lets this node join again. */
@@ -52,7 +50,6 @@ final class Incarnations {
 
   /**
    * @param sequence on which events are delivered
-   * @param store of the present incarnation, if there is one now
    */
   Incarnations(
       ClusterConfig config,
@@ -60,15 +57,13 @@ final class Incarnations {
       ZooKeeperOptions servers,
       Env env,
       Consumer<ClusterEvent> events,
-      Executor sequence,
-      Supplier<Optional<Store>> store) {
+      Executor sequence) {
     this.config = config;
     this.env = env;
     this.events = events;
     this.sequence = sequence;
-    this.store = store;
+
     this.entry = new ClusterEntry(config, servers, self, env);
-    this.names = new NodeNames(store);
   }
 
   /**
@@ -156,7 +151,7 @@ final class Incarnations {
             config.node(),
             names::of,
             names::ofNewcomer,
-            dead -> store.get().map(this::farewell).ifPresent(keeper -> keeper.died(dead)),
+            dead -> names.store().map(this::farewell).ifPresent(keeper -> keeper.died(dead)),
             events,
             sequence,
             env);
@@ -257,7 +252,7 @@ final class Incarnations {
   /** Also while this node is only about to join. */
   private String nameOfVictim(int node) {
     try {
-      return store.get().isPresent() ? names.ofMember(node) : entry.names().nameOf(node);
+      return names.store().isPresent() ? names.ofMember(node) : entry.names().nameOf(node);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }

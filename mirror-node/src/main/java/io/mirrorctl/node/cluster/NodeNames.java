@@ -7,7 +7,6 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
-import java.util.function.Supplier;
 
 /**
  * What people call the nodes. A number may get another name while its node is away, so the names
@@ -16,14 +15,17 @@ import java.util.function.Supplier;
 final class NodeNames {
   private static final System.Logger LOG = System.getLogger(NodeNames.class.getName());
 
-  private final Supplier<Optional<Store>> store;
+  private volatile Optional<Store> store = Optional.empty();
   private volatile NodeNumbers known = NodeNumbers.NONE;
 
-  /**
-   * @param store of this incarnation, if there is one now
-   */
-  NodeNames(Supplier<Optional<Store>> store) {
-    this.store = store;
+  /** Reads from this store from now on; there is none while the node is out of the cluster. */
+  void use(Optional<Store> now) {
+    store = now;
+  }
+
+  /** That of this incarnation, if there is one now. */
+  Optional<Store> store() {
+    return store;
   }
 
   void learn(NodeNumbers numbers) {
@@ -37,7 +39,7 @@ final class NodeNames {
 
   /** The same for a node that has just come. Blocks. */
   String ofNewcomer(int node) {
-    if (store.get().isPresent()) {
+    if (store.isPresent()) {
       try {
         return ofMember(node);
       } catch (IOException e) {
@@ -54,7 +56,7 @@ final class NodeNames {
    * @throws IOException if it cannot be read
    */
   String ofMember(int node) throws IOException {
-    Store from = store.get().orElseThrow(() -> new IOException("this node is not in the cluster"));
+    Store from = store.orElseThrow(() -> new IOException("this node is not in the cluster"));
     known = read(from);
     return known.nameOf(node);
   }

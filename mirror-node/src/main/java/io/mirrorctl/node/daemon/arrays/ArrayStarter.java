@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
@@ -130,7 +131,18 @@ public final class ArrayStarter {
       return OpenDisks.open(request.disks(), opener).devices();
     }
     Map<String, IOException> failed = new LinkedHashMap<>();
-    OpenDisks open = OpenDisks.openThose(request.disks(), opener, failed);
+    var devices = ImmutableList.<BlockDevice>builder();
+    for (String disk : request.disks()) {
+      try {
+        devices.add(opener.open(disk));
+      } catch (IOException e) {
+        failed.put(disk, e);
+      }
+    }
+    var open = new OpenDisks(devices.build());
+    if (open.devices().isEmpty()) {
+      throw failed.values().iterator().next();
+    }
     try {
       for (Map.Entry<String, IOException> left : failed.entrySet()) {
         if (Failure.of(left.getValue()).code() == ExitCode.PROTECTED) {

@@ -1,8 +1,11 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
@@ -24,6 +27,11 @@ import java.util.Set;
 public abstract class LastingDevice implements BlockDevice {
   private final Unflushed<NodeArray> unflushed =
       new Unflushed<>(NodeArray::hasKeptAll, NodeArray::losses);
+
+  /** The array of this name, for programs in this process. */
+  public static BlockDevice named(String name, NodeArrays arrays) throws ArrayException {
+    return new ProgramDevice(arrays, arrays.find(name));
+  }
 
   /**
    * The array as it is in use now.
@@ -186,4 +194,51 @@ public abstract class LastingDevice implements BlockDevice {
   /** Does nothing: the array is its node's. */
   @Override
   public void close() {}
+
+  /** An array of this node as programs in this process use it, by its name. */
+  private static final class ProgramDevice extends LastingDevice {
+    private final NodeArrays arrays;
+
+    /** In use now, or the last time. */
+    private volatile NodeArray last;
+
+    ProgramDevice(NodeArrays arrays, NodeArray array) {
+      this.arrays = arrays;
+      this.last = array;
+    }
+
+    @Override
+    protected NodeArray array() throws ArrayException {
+      NodeArray now = arrays.find(last.name());
+      if (now != last) {
+        if (!now.uuid().equals(last.uuid())) {
+          throw ArrayException.failed(
+              "%s is another array now than when it was asked for; ask the node for it again"
+                  .formatted(name()));
+        }
+        last = now;
+      }
+      return now;
+    }
+
+    @Override
+    public String name() {
+      return last.name();
+    }
+
+    @Override
+    public long sizeBytes() {
+      return last.clients().sizeBytes();
+    }
+
+    @Override
+    public BlockSizes blockSizes() {
+      return last.clients().blockSizes();
+    }
+
+    @Override
+    public Set<DeviceFeature> features() {
+      return last.clients().features();
+    }
+  }
 }

@@ -85,6 +85,14 @@ public record SlotNames(String self, Optional<ClusterSeat> seat) {
         new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
   }
 
+  /** The slots of other nodes, as they are now. Blocks. */
+  public List<ArrayDetail.Slot> ofOthers(NodeArray array) throws IOException {
+    if (array.shared().isPresent()) {
+      array.shared().get().catchUp();
+    }
+    return of(array).stream().filter(slot -> !slot.node().equals(self)).toList();
+  }
+
   /** Whose node has a slot of an array. */
   public String nameOf(NodeArray array, int slot) {
     return of(array).stream()

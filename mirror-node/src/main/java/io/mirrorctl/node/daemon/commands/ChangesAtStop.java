@@ -134,12 +134,8 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
           "its %s can change only while it is in use under one name, and it is as %s too; stop that first"
               .formatted(what, look.get().name()));
     }
-    if (array.shared().isPresent()) {
-      array.shared().get().catchUp();
-    }
     String others =
-        slots.of(array).stream()
-            .filter(slot -> !slot.node().equals(slots.self()))
+        slots.ofOthers(array).stream()
             .map(slot ->
                 slot.node() + (slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
             .collect(joining(", "));

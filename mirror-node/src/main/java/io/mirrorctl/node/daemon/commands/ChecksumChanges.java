@@ -90,12 +90,9 @@ record ChecksumChanges(SlotNames slots) {
   }
 
   private void checkAlone(NodeArray array, String what) throws IOException {
-    if (array.shared().isPresent()) {
-      array.shared().get().catchUp();
-    }
     String others =
-        slots.of(array).stream()
-            .filter(slot -> slot.state().equals("active") && !slot.node().equals(slots.self()))
+        slots.ofOthers(array).stream()
+            .filter(slot -> slot.state().equals("active"))
             .map(ArrayDetail.Slot::node)
             .collect(joining(", "));
     if (!others.isEmpty()) {

@@ -11,7 +11,6 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.List;
-import java.util.Map;
 
 /**
  * Several disks, open at once: either all or none.
@@ -49,29 +48,6 @@ public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable
         throw e;
       }
     }
-  }
-
-  /**
-   * Opens those disks that can be opened.
-   *
-   * @param failed gets the others, with the reason
-   * @throws IOException that of the first one if none can be opened
-   */
-  public static OpenDisks openThose(
-      List<String> disks, Opener opener, Map<String, IOException> failed) throws IOException {
-    var devices = ImmutableList.<BlockDevice>builder();
-    for (String disk : disks) {
-      try {
-        devices.add(opener.open(disk));
-      } catch (IOException e) {
-        failed.put(disk, e);
-      }
-    }
-    var open = new OpenDisks(devices.build());
-    if (open.devices().isEmpty()) {
-      throw failed.values().iterator().next();
-    }
-    return open;
   }
 
   /**

@@ -6,11 +6,13 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterSeat;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.targets.LunArrays;
+import io.mirrorctl.node.targets.LunCard;
 import io.mirrorctl.node.targets.LunCards;
 import io.mirrorctl.node.targets.TargetRecord;
 import java.io.IOException;
@@ -35,9 +37,9 @@ final class ArraysAsLuns implements LunArrays {
   /** Of all LUNs of this node. */
   private final Set<Admitted> luns = ConcurrentHashMap.newKeySet();
 
-  ArraysAsLuns(NodeArrays arrays, LunCards cards, Optional<ClusterSeat> seat, Env env) {
+  ArraysAsLuns(String node, NodeArrays arrays, Optional<ClusterSeat> seat, Env env) {
     this.arrays = arrays;
-    this.cards = cards;
+    this.cards = new DiskCards(node, arrays, seat);
     this.seat = seat;
     this.env = env;
     arrays.beforeUse(array -> luns.forEach(lun -> lun.ask(array)));
@@ -180,5 +182,53 @@ final class ArraysAsLuns implements LunArrays {
   @Override
   public void release(UUID array) {
     arrays.claims().release(array);
+  }
+
+  /** Cards as notes on the disks of the arrays that this node has in use. */
+  private record DiskCards(String node, NodeArrays arrays, Optional<ClusterSeat> seat)
+      implements LunCards {
+
+    @Override
+    public String owner() throws IOException {
+      return seat.isEmpty()
+          ? "node " + node
+          : "cluster %s %s".formatted(seat.get().cluster(), seat.get().node().ensemble());
+    }
+
+    @Override
+    public Optional<Place> of(UUID array) {
+      return arrays.find(array).findFirst().map(Disks::new);
+    }
+
+    /** The disks of an array that is in use, or about to be. */
+    record Disks(NodeArray array) implements Place {
+
+      @Override
+      public Kept read() throws IOException {
+        Optional<NoteArea.Note> note = array.mirror().note().read();
+        if (note.isEmpty()) {
+          return new Kept(0, Optional.empty());
+        }
+        String text = note.get().text();
+        return new Kept(
+            note.get().number(),
+            text.isEmpty() ? Optional.empty() : Optional.of(LunCard.decode(text)));
+      }
+
+      @Override
+      public long write(Optional<LunCard> card) throws IOException {
+        if (array.request().readOnly()) {
+          return 0;
+        }
+        long number = array.mirror().note().write(card.map(LunCard::encode).orElse(""));
+        if (number == 0 && card.isPresent()) {
+          LOG.log(
+              Level.WARNING,
+              "{0}: its disks have no room for what initiators reserve, which this node alone knows",
+              array.name());
+        }
+        return number;
+      }
+    }
   }
 }

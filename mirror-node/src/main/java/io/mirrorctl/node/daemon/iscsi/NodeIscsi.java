@@ -62,7 +62,7 @@ public final class NodeIscsi implements Closeable {
     this.seat = seat;
     this.events = events;
     this.env = env;
-    var luns = new ArraysAsLuns(arrays, new DiskCards(name, arrays, seat), seat, env);
+    var luns = new ArraysAsLuns(name, arrays, seat, env);
     var logins = new Logins(events);
     this.targets =
         seat.isPresent()

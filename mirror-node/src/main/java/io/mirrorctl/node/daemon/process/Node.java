@@ -22,9 +22,9 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
+import io.mirrorctl.node.daemon.arrays.LastingDevice;
 import io.mirrorctl.node.daemon.arrays.NextStart;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.ProgramDevice;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.commands.NodeService;
@@ -256,7 +256,7 @@ public final class Node implements Closeable {
    * was not flushed.
    */
   public BlockDevice device(String array) throws IOException {
-    return new ProgramDevice(arrays, arrays.find(array));
+    return LastingDevice.named(array, arrays);
   }
 
   /**
