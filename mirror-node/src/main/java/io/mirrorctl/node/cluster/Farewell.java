@@ -123,7 +123,7 @@ record Farewell(Store store, int own, InstantSource clock) {
   }
 
   /** What is kept. */
-  private static LastSeen seen(Store store) throws IOException {
+  static LastSeen seen(Store store) throws IOException {
     Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
     return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;
   }

@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.LockManager;
@@ -192,7 +191,7 @@ class NodeNumberAssignmentTest {
       makeEarlierRelease(1);
       new Farewell(store, 2, () -> Instant.ofEpochMilli(now.get())).died(new Incarnation(3, 3));
     }
-    assertThat(Farewell.seen(store, GiveUp.AFTER).isLost(3)).isTrue();
+    assertThat(Farewell.seen(store).isLost(3)).isTrue();
   }
 
   @Test
@@ -206,11 +205,10 @@ class NodeNumberAssignmentTest {
       keeper.ejected(new Incarnation(2, 2));
       keeper.ejected(new Incarnation(3, 3));
       keeper.died(new Incarnation(3, 3));
-      assertThat(Farewell.seen(store, GiveUp.AFTER).sights().values())
-          .noneMatch(LastSeen.Sight::lost);
+      assertThat(Farewell.seen(store).sights().values()).noneMatch(LastSeen.Sight::lost);
 
       keeper.died(new Incarnation(3, 4)); // it came back, and has died by itself
-      assertThat(Farewell.seen(store, GiveUp.AFTER).isLost(3)).isTrue();
+      assertThat(Farewell.seen(store).isLost(3)).isTrue();
     }
   }
 
