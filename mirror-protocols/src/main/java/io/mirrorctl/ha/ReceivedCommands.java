@@ -2,9 +2,7 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.Burst;
 import io.mirrorctl.core.block.SharedRanges.Visit;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.LinkAnswer;
 import io.mirrorctl.ha.link.LinkChannel;
@@ -19,14 +17,10 @@ import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.Sense;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
-import java.util.ArrayList;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Queue;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -42,7 +36,7 @@ import org.jspecify.annotations.Nullable;
  * has to begin before it has waited too long; that limit is reported in the same way.
  *
  * <p>Threading: {@link #received} is for the thread that reads. Commands that come together begin
- * together, on another one; those that have to wait have one of their own.
+ * together; those that have to wait get a thread of their own.
  */
 final class ReceivedCommands {
   private static final System.Logger LOG = System.getLogger(ReceivedCommands.class.getName());
@@ -77,11 +71,6 @@ final class ReceivedCommands {
   private final Map<Long, Running> running = new ConcurrentHashMap<>();
   private final Semaphore pages = new Semaphore(MOST_PAGES, true);
   private volatile boolean lost;
-
-  /** Those that are to begin together. */
-  private final Queue<Running> ready = new ConcurrentLinkedQueue<>();
-
-  private final Runnable beginning = this::startReady;
 
   /**
    * @param targets of this head, by name
@@ -152,34 +141,6 @@ final class ReceivedCommands {
         one.fetch();
       });
     }
-  }
-
-  /** All that it needs is here: it begins together with what else the other head has just said. */
-  private void ready(Running one) {
-    ready.add(one);
-    Burst.afterwards(beginning);
-  }
-
-  /** A disk may block the thread that submits. */
-  private void startReady() {
-    var together = new ArrayList<Running>();
-    for (Running one = ready.poll(); one != null; one = ready.poll()) {
-      together.add(one);
-    }
-    if (!together.isEmpty()) {
-      link.afterwards(() -> start(together));
-    }
-  }
-
-  private static void start(List<Running> together) {
-    Batch batch = Submissions.ofThreadThatMayWait();
-    for (Running one : together) {
-      if (!batch.hasRoom()) {
-        batch.submit();
-      }
-      one.start(batch);
-    }
-    batch.submit();
   }
 
   /** The link is down: no command begins to change anything any more. */
@@ -288,7 +249,7 @@ final class ReceivedCommands {
     /** Gets the data of the command, if the other head has some. Does not wait. */
     void fetch() {
       if (!sends) {
-        ready(this);
+        link.begin(this::start);
       } else if (hasRoom()) {
         LinkAnswer begun = link.pull(there, data, this::fetched);
         if (begun != LinkAnswer.WAIT) {
@@ -304,7 +265,7 @@ final class ReceivedCommands {
       }
       if (hasRoom()) {
         data.put(came).flip();
-        ready(this);
+        link.begin(this::start);
       }
     }
 
@@ -322,7 +283,7 @@ final class ReceivedCommands {
 
     private void fetched(LinkAnswer how) {
       if (how == LinkAnswer.SUCCESS) {
-        ready(this);
+        link.begin(this::start);
       } else {
         end(GuestResult.of(ScsiStatus.BUSY)); // the other head has given it up
       }

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>Threading: one thread reads, one flushes; TLS lets one write at a time.
  */
 final class TlsRecords implements ByteChannel {
-  private static final int BUFFER_BYTES = 64 << 10;
+  static final int BUFFER_BYTES = 64 << 10;
 
   /** Of a record: its type, and in the last two bytes the length of what follows. */
   private static final int HEADER_BYTES = 5;
@@ -35,7 +35,7 @@ final class TlsRecords implements ByteChannel {
   private volatile boolean shaken;
 
   // of the reader
-  private final ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+  private ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
   private Reading reading = Reading.WAIT;
 
   /** What is still to be handed over of a record. */
@@ -54,27 +54,45 @@ final class TlsRecords implements ByteChannel {
     this.line = line;
   }
 
+  /** Goes on with larger buffers; nothing has been written since the handshake. */
+  void widen(int bytes) {
+    arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
+    sending = ByteBuffer.allocateDirect(bytes).limit(0);
+    leaving = ByteBuffer.allocateDirect(bytes);
+  }
+
   void setReading(Reading value) {
     reading = value;
+  }
+
+  /** Whether {@link #read} has something to hand over. */
+  boolean hasRecord() throws IOException {
+    return left > 0 || nextRecord() > 0;
   }
 
   /** Returns 0 if there is nothing and it is not to wait. */
   @Override
   public int read(ByteBuffer into) throws IOException {
-    while (left == 0) {
-      left = wholeRecord();
-      if (left == 0) {
-        int count = fill();
-        if (count <= 0) {
-          return count;
-        }
-      }
+    int found = left > 0 ? left : nextRecord();
+    if (found <= 0) {
+      return found;
     }
     int count = Math.min(left, into.remaining());
     into.put(into.position(), arrived, arrived.position(), count).position(into.position() + count);
     arrived.position(arrived.position() + count);
     left -= count;
     return count;
+  }
+
+  /** Goes on to the next record; returns its length, 0 if there is none yet, -1 at the end. */
+  private int nextRecord() throws IOException {
+    for (left = wholeRecord(); left == 0; left = wholeRecord()) {
+      int count = fill();
+      if (count <= 0) {
+        return count;
+      }
+    }
+    return left;
   }
 
   /** The length of the next record, 0 if it is not all here. */

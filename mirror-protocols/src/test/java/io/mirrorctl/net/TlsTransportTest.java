@@ -36,8 +36,8 @@ class TlsTransportTest {
   private static Certificates certificates;
 
   @TempDir Path directory;
-  private Transport server;
-  private Transport client;
+  private TlsStream server;
+  private TlsStream client;
   private SSLEngine asking;
 
   @BeforeAll
@@ -64,7 +64,7 @@ class TlsTransportTest {
     trusting.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     asking = trusting.createSSLEngine();
     asking.setUseClientMode(true);
-    CompletableFuture<Transport> connecting = meanwhile(() -> TlsLines.connect(far, asking));
+    CompletableFuture<TlsStream> connecting = meanwhile(() -> TlsStream.connect(far, asking));
 
     SSLContext known =
         TlsContexts.server(
@@ -73,7 +73,7 @@ class TlsTransportTest {
             Optional.empty());
     SSLEngine answering = known.createSSLEngine();
     answering.setUseClientMode(false);
-    server = TlsLines.accept(near, known, answering);
+    server = TlsStream.accept(near, known, answering);
     client = connecting.join();
   }
 
@@ -153,6 +153,33 @@ class TlsTransportTest {
     assertThat(server.read(into.limit(100))).isEqualTo(100);
     assertThat(server.readNow(into.limit(9000))).isEqualTo(8900);
     assertThat(into.flip()).isEqualTo(sent);
+  }
+
+  @Test
+  void aWidenedStreamSendsALongMessageWithoutWaiting() throws IOException {
+    ByteBuffer sent = bytes(100_000, 11);
+    ByteBuffer[] parts = {sent.duplicate()};
+    assertThat(server.writeNow(parts, 1)).isFalse();
+    assertThat(parts[0].position()).isZero();
+
+    server.widen(100_000);
+    client.widen(100_000);
+
+    assertThat(server.writeNow(parts, 1)).isTrue();
+    ByteBuffer into = ByteBuffer.allocate(100_000);
+    assertThat(client.read(into)).isEqualTo(100_000);
+    assertThat(into.flip()).isEqualTo(sent);
+  }
+
+  @Test
+  void recordsThatHaveArrivedSurviveTheWidening() throws IOException {
+    server.write(bytes(10, 12));
+    server.write(bytes(20, 13));
+    assertThat(readFully(client, 10)).isEqualTo(bytes(10, 12));
+
+    client.widen(100_000);
+
+    assertThat(readFully(client, 20)).isEqualTo(bytes(20, 13));
   }
 
   @Test

@@ -9,7 +9,7 @@ import io.mirrorctl.net.Input;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
 import io.mirrorctl.net.Quota;
-import io.mirrorctl.net.Transport;
+import io.mirrorctl.net.TlsStream;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -46,8 +46,6 @@ public final class Interlink implements Closeable {
 
   /** Counts peers of any identity; each has to complete the handshake in time. */
   private static final int MOST_VISITORS = 16;
-
-  private static final int INPUT_BYTES = 2 * Frame.LONGEST;
 
   private static final Duration FIRST_PAUSE = Duration.ofMillis(100);
   private static final Duration LONGEST_PAUSE = Duration.ofSeconds(5);
@@ -293,14 +291,17 @@ public final class Interlink implements Closeable {
         };
     watch.add(limit);
     try {
-      Transport transport = tls.shakeHands(line, dialled, other.name());
-      var input =
-          new Input(transport, ByteBuffer.allocate(INPUT_BYTES).order(ByteOrder.LITTLE_ENDIAN));
+      TlsStream transport = tls.shakeHands(line, dialled, other.name());
+      transport.widen(LinkQueue.WRITE_BYTES);
+      ByteBuffer memory = ByteBuffer.allocate(LinkQueue.WRITE_BYTES);
+      var input = new Input(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
       LinkTerms terms = view.terms();
       Moment before = Moment.now(env.ticker(), env.wallClock());
       boolean takesLoaded =
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
+      line.readPatiently(
+          true); // the reader takes all that is there, so a second read finds nothing
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
     } catch (SSLException e) { // TLS lets the connecting side continue before it is accepted
       throw new IOException(tls.explain(e), e);

@@ -38,6 +38,12 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
   private static final int ONE_MESSAGE = Frame.HEADER_BYTES + Frame.MESSAGE_BYTES;
 
+  /** No more is added to a write that has so many bytes: some twenty requests of 4 KiB. */
+  private static final int ENOUGH = 96 << 10;
+
+  /** The longest write. If the transport cannot take it without waiting, it costs a thread. */
+  static final int WRITE_BYTES = ENOUGH + Frame.LONGEST + ONE_MESSAGE;
+
   /** The content of a message that says all by its kind; of {@link Kind#DONE}, that it is. */
   static final Consumer<ByteBuffer> NOTHING = _ -> {};
 
@@ -289,11 +295,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
   /** What leaves in one write. */
   private static final class Packed implements Outbox.Packing<Parcel> {
-    /** More would need a thread that waits, see {@link io.mirrorctl.net.Transport#writeNow}. */
-    private static final int ENOUGH = 40 << 10;
-
-    private final ByteBuffer out =
-        ByteBuffer.allocate(ENOUGH + Frame.LONGEST + ONE_MESSAGE).order(ByteOrder.LITTLE_ENDIAN);
+    private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
 
     private final ByteBuffer[] outs = {out};
     private boolean packed;

@@ -5,7 +5,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.util.concurrent.Uninterruptibles;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.core.block.Burst;
+import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.ha.link.Frame.Kind;
@@ -21,11 +21,8 @@ import java.nio.ByteOrder;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Queue;
-import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
@@ -65,27 +62,13 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private final PingTimes pings;
   private final LentBuffers buffers = new LentBuffers(BUFFERS, BUFFER_BYTES);
   private final LinkQueue queue;
+  private final LinkReader reader;
   private final boolean takesLoaded;
 
   private final AtomicReference<@Nullable String> reason = new AtomicReference<>();
 
   private volatile boolean ended;
   private final CountDownLatch down = new CountDownLatch(1);
-
-  /** The thread that reads now, or read last. */
-  private volatile @Nullable Thread reader;
-
-  /** What the reader does next. */
-  private final Queue<Runnable> work = new ConcurrentLinkedQueue<>();
-
-  /** The reader while it does its work, unless another thread reads on. */
-  private final AtomicReference<@Nullable Thread> worker = new AtomicReference<>();
-
-  /** Threads that another one has relieved, and that their work still holds. */
-  private final AtomicInteger held = new AtomicInteger();
-
-  /** The thread that was working at the last check; used only by that check. */
-  private @Nullable Thread lastWorker;
 
   /** Of the last ping that has come. */
   private volatile long heard;
@@ -121,6 +104,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     this.pings = new PingTimes(agreed);
     this.takesLoaded = takesLoaded;
     this.queue = new LinkQueue(transport, buffers, env::ioWhenPossible, this::end);
+    this.reader = new LinkReader(env, new Frames());
   }
 
   /** A transfer that this head has begun. */
@@ -329,7 +313,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /** Asks the other head whether it is there, and ends the link if it does not say so. */
   @Override
   public void look(long ticks) { // which are not all that counts
-    relieveReader();
+    reader.look();
     Moment now = now();
     if (pings.isSilent(now)) {
       end("no answer for 2 s");
@@ -367,94 +351,30 @@ public final class LinkSession implements ConnectionWatch.Watched {
   void run() {
     try {
       listener.up(this);
-      env.io().execute(this::readOn);
+      env.io().execute(reader::run);
       Uninterruptibles.awaitUninterruptibly(down);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       end("no thread for it: " + e.getMessage());
       tellDown();
     } catch (RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "interlink " + peer, e);
-      end(e.toString());
+      fail(e);
       tellDown();
     }
   }
 
-  private void readOn() {
-    Thread self = Thread.currentThread();
-    try {
-      while (!ended) {
-        reader = self;
-        Burst.of(this::readSome);
-        while (!work.isEmpty()) {
-          if (held.get() > 0) {
-            workElsewhere();
-          } else if (!hasWorked(self)) {
-            held.decrementAndGet();
-            return; // another thread reads on
-          }
-        }
-      }
-    } catch (RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "interlink " + peer, e);
-      end(e.toString());
-    }
-    end("closed");
-    tellDown();
-    down.countDown();
-  }
-
-  /** Does what came of the last reading; whether this thread is still the one that reads. */
-  private boolean hasWorked(Thread self) {
-    worker.set(self);
-    for (Runnable task = work.poll(); task != null; task = work.poll()) {
-      try {
-        task.run();
-      } catch (RuntimeException | Error e) { // only the current reader thread may report the end
-        end(e.toString());
-        LOG.log(Level.ERROR, "interlink " + peer, e);
-      }
-    }
-    return worker.compareAndSet(self, null);
-  }
-
-  /** What holds one thread may hold the next, and with it the answers to pings. */
-  private void workElsewhere() {
-    for (Runnable task = work.poll(); task != null; task = work.poll()) {
-      env.ioWhenPossible(task);
-    }
-  }
-
-  /** Has another thread read on if the one that does is held by its work, as by a disk. */
-  private void relieveReader() {
-    Thread now = worker.get();
-    if (now != null && now.equals(lastWorker)) {
-      try {
-        env.io()
-            .execute(() -> {
-              if (worker.compareAndSet(now, null)) {
-                held.incrementAndGet();
-                readOn();
-              }
-            });
-      } catch (RejectedExecutionException | OutOfMemoryError e) {
-        // the next look tries again
-      }
-    }
-    lastWorker = now;
+  private void fail(Throwable cause) {
+    end(cause.toString());
+    LOG.log(Level.ERROR, "interlink " + peer, cause);
   }
 
   /**
-   * Does something that may wait, after all that arrived together. Meant for the thread that calls
-   * the listener; any other thread runs the task at once.
+   * Begins something that a disk may block, together with all else that has just arrived. Meant for
+   * the thread that calls the listener; any other thread begins it at once.
    *
-   * @param task throws nothing
+   * @param start adds it to a batch, which is submitted afterwards; throws nothing
    */
-  public void afterwards(Runnable task) {
-    if (Thread.currentThread().equals(reader)) {
-      work.add(task);
-    } else {
-      task.run();
-    }
+  public void begin(Consumer<Batch> start) {
+    reader.begin(start);
   }
 
   private void tellDown() {
@@ -483,21 +403,40 @@ public final class LinkSession implements ConnectionWatch.Watched {
 
   // ---- what the other head says
 
-  /** Waits for a frame, and takes later ones that are already here: they are answered together. */
-  private void readSome() {
-    try {
-      do {
-        readOne();
-      } while (!ended && isNextHere());
-    } catch (IOException e) {
-      end(MoreObjects.firstNonNull(e.getMessage(), "closed by the other head"));
+  private final class Frames implements LinkReader.Source {
+    @Override
+    public void read() {
+      try {
+        do {
+          readOne();
+        } while (!ended && isNextHere());
+      } catch (IOException e) {
+        end(MoreObjects.firstNonNull(e.getMessage(), "closed by the other head"));
+      }
     }
-  }
 
-  private boolean isNextHere() {
-    ByteBuffer here = input.bytes();
-    int rest = here.remaining() - Frame.HEADER_BYTES;
-    return rest >= 0 && rest >= here.getInt(here.position()); // also if invalid: to be reported
+    private boolean isNextHere() {
+      ByteBuffer here = input.bytes();
+      int rest = here.remaining() - Frame.HEADER_BYTES;
+      return rest >= 0 && rest >= here.getInt(here.position()); // also if invalid: to be reported
+    }
+
+    @Override
+    public boolean hasEnded() {
+      return ended;
+    }
+
+    @Override
+    public void failed(Throwable cause) {
+      fail(cause);
+    }
+
+    @Override
+    public void over() {
+      end("closed");
+      tellDown();
+      down.countDown();
+    }
   }
 
   private void readOne() throws IOException {

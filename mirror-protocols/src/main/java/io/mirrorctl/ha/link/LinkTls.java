@@ -4,8 +4,7 @@ import com.google.common.base.Throwables;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.TlsContexts;
-import io.mirrorctl.net.TlsLines;
-import io.mirrorctl.net.Transport;
+import io.mirrorctl.net.TlsStream;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.security.cert.CertPathBuilderException;
@@ -57,7 +56,7 @@ record LinkTls(LinkConfig files) {
    * @param node the node expected at the other end
    * @throws IOException saying what is wrong with it, or with its certificate
    */
-  Transport shakeHands(Line line, boolean dialled, String node) throws IOException {
+  TlsStream shakeHands(Line line, boolean dialled, String node) throws IOException {
     SSLContext context = context();
     SSLEngine engine = context.createSSLEngine();
     engine.setUseClientMode(dialled);
@@ -65,10 +64,11 @@ record LinkTls(LinkConfig files) {
     if (!dialled) {
       engine.setNeedClientAuth(true);
     }
-    Transport transport;
+    TlsStream transport;
     Certificate certificate;
     try {
-      transport = dialled ? TlsLines.connect(line, engine) : TlsLines.accept(line, context, engine);
+      transport =
+          dialled ? TlsStream.connect(line, engine) : TlsStream.accept(line, context, engine);
       certificate = engine.getSession().getPeerCertificates()[0];
     } catch (SSLException e) {
       if (!isTold(e)) {

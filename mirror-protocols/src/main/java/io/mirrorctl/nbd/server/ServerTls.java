@@ -5,7 +5,7 @@ import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.TlsContexts;
-import io.mirrorctl.net.TlsLines;
+import io.mirrorctl.net.TlsStream;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -68,7 +68,7 @@ final class ServerTls {
     engine.setEnabledProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
     engine.setNeedClientAuth(settings.clientAuthority().isPresent());
     try {
-      return TlsLines.accept(line, from, engine);
+      return TlsStream.accept(line, from, engine);
     } catch (SSLException e) {
       throw new ProtocolViolation("TLS: " + e.getMessage());
     }

@@ -187,7 +187,8 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     readers.add(Thread.currentThread());
     told.add("%s %d %d".formatted(channel, id, message.get(0)));
     also.received(from, channel, id, message);
-    from.afterwards(work);
+    Runnable now = work;
+    from.begin(_ -> now.run());
   }
 
   @Override

@@ -12,7 +12,7 @@ import io.mirrorctl.nbd.client.RequestStream.Result;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.TlsContexts;
-import io.mirrorctl.net.TlsLines;
+import io.mirrorctl.net.TlsStream;
 import io.mirrorctl.net.Transport;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
@@ -51,7 +51,7 @@ class RequestStreamTest {
       listener.bind(UnixDomainSocketAddress.of(address));
       ClientSocket socket = ClientSocket.connect(new Endpoint.Unix(address), deadline);
       var line = new Line(listener.accept(), Ticker.systemTicker());
-      var accepting = threads.submit(() -> TlsLines.accept(line, context, engine));
+      var accepting = threads.submit(() -> TlsStream.accept(line, context, engine));
       NbdUri uri = NbdUri.parse("nbds+unix:///vol?socket=" + address);
       socket.startTls(ClientTls.engine(certificates.trusting(), uri), deadline);
       Transport server = accepting.get();

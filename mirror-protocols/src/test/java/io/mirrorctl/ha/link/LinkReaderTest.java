@@ -1,0 +1,130 @@
+package io.mirrorctl.ha.link;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantedClasses;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+/** Which thread reads an interlink while disks block, in simulated time. */
+class LinkReaderTest implements LinkReader.Source {
+  private final Simulation simulation = new Simulation(1);
+  private final Env env = simulation.node("head").threadedEnv();
+  private final LinkReader reader = new LinkReader(env, this);
+
+  /** What each read brings. */
+  private final BlockingQueue<Runnable> frames = new LinkedBlockingQueue<>();
+
+  private final List<Thread> readers = new ArrayList<>();
+  private boolean ended;
+  private int ends;
+
+  LinkReaderTest() {
+    env.io().execute(reader::run);
+  }
+
+  @Override
+  public void read() {
+    Uninterruptibles.takeUninterruptibly(frames).run();
+    readers.add(Thread.currentThread());
+  }
+
+  @Override
+  public boolean hasEnded() {
+    return ended;
+  }
+
+  @Override
+  public void failed(Throwable cause) {
+    ended = true;
+    frames.add(() -> {});
+  }
+
+  @Override
+  public void over() {
+    ends++;
+  }
+
+  private void settle() {
+    simulation.run(Duration.ofMillis(10));
+  }
+
+  /** A command arrives, whose submit blocks until the result is completed. */
+  private CompletableFuture<Void> command() {
+    var disk = new CompletableFuture<Void>();
+    frames.add(() -> reader.begin(_ -> disk.join()));
+    settle();
+    return disk;
+  }
+
+  private void look() {
+    reader.look();
+    settle();
+  }
+
+  @Test
+  void aBusyReaderStays() {
+    for (int i = 0; i < 5; i++) {
+      CompletableFuture<Void> disk = command();
+      look();
+      disk.complete(null);
+    }
+
+    assertThat(readers).as("readers").hasSize(5).containsOnly(readers.getFirst());
+  }
+
+  @Test
+  void oneThreadReadsOnHoweverManyADiskBlocks() {
+    for (int i = 0; i < 5; i++) {
+      var _ = command();
+      look();
+      look();
+    }
+
+    assertThat(readers).as("readers").hasSize(5);
+    assertThat(readers.subList(1, 5)).as("readers").containsOnly(readers.get(1));
+  }
+
+  @Test
+  void aRelievedThreadThatFailsLeavesTheEndToTheReader() {
+    CompletableFuture<Void> disk = command();
+    look();
+    look();
+
+    disk.completeExceptionally(new IllegalStateException("as the test wants it"));
+    settle();
+
+    assertThat(ends).as("ends").isOne();
+  }
+
+  @Tag("proof")
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      value = {
+        "now == lastSeen | lastSeen != null | aBusyReaderStays | [readers]",
+        "held.get() > 0 | false | oneThreadReadsOnHoweverManyADiskBlocks | [readers]",
+        "held.decrementAndGet(); return; | held.decrementAndGet(); | aRelievedThreadThatFailsLeavesTheEndToTheReader | [ends]"
+      })
+  void aMissingRuleIsNoticed(String right, String wrong, String test, String shows)
+      throws Exception {
+    var bug = new PlantedBug(test, "", List.of(), Optional.empty());
+    var classes = new PlantedClasses(bug.with("ha/link/LinkReader", right, wrong));
+
+    assertThat(classes.failureOf("ha.link.LinkReaderTest#" + test))
+        .hasValueSatisfying(failure -> assertThat(failure).contains(shows));
+  }
+}
