@@ -62,7 +62,7 @@ final class ConnectionLease {
 
   /** Whether a write may reach the device at this moment. */
   boolean isValid() {
-    return isYoung(seen, LENGTH);
+    return left() > 0;
   }
 
   /**

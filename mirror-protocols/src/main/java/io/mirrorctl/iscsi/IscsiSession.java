@@ -197,7 +197,7 @@ final class IscsiSession
 
   /** Takes the command whose header was read; null if the tag is in use. */
   @Nullable IscsiTask take(PduReader pdu) {
-    var task = new IscsiTask(this, nexus, pdu, server.env().ticker().read());
+    var task = new IscsiTask(this, nexus, pdu, lease, server.env().ticker());
     if (!tasks.add(task)) {
       return null;
     }
@@ -340,7 +340,7 @@ final class IscsiSession
   }
 
   private boolean start(IscsiTask task, Batch batch) {
-    if (task.isOld(exchange.ticker().read())) {
+    if (task.isOld()) {
       task.refuse(ScsiStatus.BUSY);
     }
     if (task.hasEnded()) {
@@ -357,23 +357,6 @@ final class IscsiSession
       return true;
     }
     return task.start(batch);
-  }
-
-  @Override
-  public boolean mayChange(IscsiTask task) {
-    lease.used(); // a long command asks for each part of it, and may be the only one
-    return lease.isValid() && (task.hasBegun() || !task.isOld(exchange.ticker().read()));
-  }
-
-  @Override
-  public long countsFor() {
-    lease.used(); // as for those that change something here
-    return lease.left();
-  }
-
-  @Override
-  public long mayWaitFor(IscsiTask task) {
-    return task.mayWaitFor(exchange.ticker().read());
   }
 
   @Override
@@ -424,7 +407,7 @@ final class IscsiSession
       while (!task.hasEnded()) {
         if (exchange.isCut() || task.isAborted()) {
           task.forsake();
-        } else if (task.isOld(exchange.ticker().read())) {
+        } else if (task.isOld()) {
           task.refuse(ScsiStatus.BUSY);
         } else if (task.modifies() && !lease.isValid()) {
           uncut(lease::await);

@@ -1,5 +1,6 @@
 package io.mirrorctl.iscsi;
 
+import com.google.common.base.Ticker;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -34,15 +35,6 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   /** What a session does for its tasks. */
   interface Owner {
-    /** Whether a task that came at a time may still change something. */
-    boolean mayChange(IscsiTask task);
-
-    /** For how many nanoseconds its initiator counts on a task yet. */
-    long countsFor();
-
-    /** For how many nanoseconds a task may yet wait before it begins. */
-    long mayWaitFor(IscsiTask task);
-
     /** The task has its result. */
     void ended(IscsiTask task);
 
@@ -51,6 +43,8 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   private final Owner owner;
+  private final ConnectionLease lease;
+  private final Ticker ticker;
   private final int tag;
   private final long lun;
   private final byte[] cdb;
@@ -61,6 +55,8 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   private volatile ScsiCommand command;
   private volatile boolean aborted;
+
+  /** Whether it has changed something, or is about to, and is to go on with that. */
   private volatile boolean begun;
 
   /** Bytes of data that it takes from the initiator in all. */
@@ -109,14 +105,12 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   private volatile @Nullable Moment askedAt;
   private volatile boolean over;
 
-  /**
-   * Takes the command whose header was read.
-   *
-   * @param arrival by the ticker
-   */
-  IscsiTask(Owner owner, Nexus nexus, PduReader pdu, long arrival) {
+  /** Takes the command whose header was read. */
+  IscsiTask(Owner owner, Nexus nexus, PduReader pdu, ConnectionLease lease, Ticker ticker) {
     this.owner = owner;
-    this.arrival = arrival;
+    this.lease = lease;
+    this.ticker = ticker;
+    this.arrival = ticker.read();
     this.tag = pdu.u32(Pdu.TASK_TAG);
     this.lun = pdu.u64(Pdu.LUN);
     this.cdb = pdu.cdb();
@@ -165,13 +159,14 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /** Whether it has waited for so long that it must not begin any more. */
-  boolean isOld(long now) {
-    return mayWaitFor(now) <= 0;
+  boolean isOld() {
+    return mayWaitFor() <= 0;
   }
 
-  /** For how many nanoseconds it may yet wait; for ever once a piece of it is done. */
-  long mayWaitFor(long now) {
-    return moved > 0 ? Long.MAX_VALUE : arrival + LONGEST_WAIT - now;
+  /** For ever once a piece of it is done. */
+  @Override
+  public long mayWaitFor() {
+    return moved > 0 ? Long.MAX_VALUE : arrival + LONGEST_WAIT - ticker.read();
   }
 
   // ---- its data
@@ -320,7 +315,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   @Override
   public boolean mayBegin() {
-    boolean may = !command.modifies() || owner.mayChange(this);
+    boolean may = !command.modifies() || (countsFor() > 0 && (begun || !isOld()));
     if (may) {
       begun = true;
     }
@@ -329,17 +324,8 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   @Override
   public long countsFor() {
-    return owner.countsFor();
-  }
-
-  @Override
-  public long mayWaitFor() {
-    return owner.mayWaitFor(this);
-  }
-
-  /** Whether it has changed something, or is about to, and is to go on with that. */
-  boolean hasBegun() {
-    return begun;
+    lease.used(); // a long command asks for each part of it, and may be the only one
+    return lease.left();
   }
 
   @Override
