@@ -4,7 +4,6 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.link.LinkChannel;
 import io.mirrorctl.ha.link.LinkListener;
 import io.mirrorctl.ha.link.LinkSession;
 import io.mirrorctl.net.ProtocolViolation;
@@ -102,10 +101,9 @@ public final class CommandProxy implements LinkListener, MasterPath {
   }
 
   @Override
-  public void received(LinkSession link, LinkChannel channel, long id, ByteBuffer message)
-      throws ProtocolViolation {
+  public void received(LinkSession link, long id, ByteBuffer message) throws ProtocolViolation {
     Connection now = connection;
-    if (now == null || channel != LinkChannel.COMMANDS) {
+    if (now == null) {
       return;
     }
     ProxyWord word = ProxyWord.read(message);

@@ -9,11 +9,10 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.LinkAnswer;
-import io.mirrorctl.ha.link.LinkChannel;
 import io.mirrorctl.ha.link.LinkSession;
 import io.mirrorctl.ha.link.Loan;
 import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Place;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.MasterPath.Errand;
 import io.mirrorctl.scsi.MasterPath.LostException;
@@ -22,7 +21,6 @@ import io.mirrorctl.scsi.ScsiResult;
 import io.mirrorctl.scsi.ScsiStatus;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.ByteOrder;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Map;
@@ -200,13 +198,12 @@ final class ForwardedCommands {
   void ended(NexusSession session) {
     Long number = told.remove(session);
     if (number != null) {
-      LinkAnswer _ = link.send(LinkChannel.COMMANDS, number, ProxyWord.SESSION_OVER::begin);
+      LinkAnswer _ = link.send(number, ProxyWord.SESSION_OVER::begin);
     }
   }
 
   private void send(ProxyWord word, long id, ByteBuffer content) throws DeviceException {
-    LinkAnswer sent =
-        link.send(LinkChannel.COMMANDS, id, message -> word.begin(message).put(content));
+    LinkAnswer sent = link.send(id, message -> word.begin(message).put(content));
     if (sent != LinkAnswer.SUCCESS) {
       throw notAsked(sent);
     }
@@ -276,16 +273,12 @@ final class ForwardedCommands {
         }
         waiting.put(id, this);
         begun = true;
-        ByteBuffer command =
-            command(loan == null ? new Place(-1, 0, 0, memory.remaining()) : loan.place());
+        Place place = loan == null ? new Place(-1, 0, 0, memory.remaining()) : loan.place();
+        Consumer<ByteBuffer> command = message -> write(ProxyWord.EXECUTE.begin(message), place);
         LinkAnswer sent =
             isLoaded && data != null
-                ? link.sendLoaded(
-                    id, message -> ProxyWord.EXECUTE.begin(message).put(command), data, () -> {})
-                : link.send(
-                    LinkChannel.COMMANDS,
-                    id,
-                    message -> ProxyWord.EXECUTE.begin(message).put(command));
+                ? link.sendLoaded(id, command, data, () -> {})
+                : link.send(id, command);
         if (sent != LinkAnswer.SUCCESS) {
           throw notAsked(sent);
         }
@@ -298,9 +291,7 @@ final class ForwardedCommands {
       }
     }
 
-    private ByteBuffer command(Place memory) {
-      ByteBuffer command =
-          ByteBuffer.allocate(ReceivedCommands.COMMAND_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    private void write(ByteBuffer command, Place memory) {
       command.putLong(session);
       ProxyWord.put(command, errand.unit());
       byte[] cdb = errand.cdb();
@@ -309,7 +300,6 @@ final class ForwardedCommands {
       memory.write(command);
       putCounts(command);
       command.putInt(errand.isVisit() ? 1 : 0).putLong(errand.version());
-      return command.flip();
     }
 
     private void giveBack(boolean keepsRoom) {
@@ -339,11 +329,9 @@ final class ForwardedCommands {
     /** Reports to the other head what has become of the command's initiator. */
     void look() {
       if (errand.isAborted()) {
-        LinkAnswer _ = link.send(LinkChannel.COMMANDS, id, ProxyWord.ABORT::begin);
+        LinkAnswer _ = link.send(id, ProxyWord.ABORT::begin);
       } else if (errand.modifies() && errand.countsFor() > 0) {
-        LinkAnswer _ =
-            link.send(
-                LinkChannel.COMMANDS, id, message -> putCounts(ProxyWord.COUNTS.begin(message)));
+        LinkAnswer _ = link.send(id, message -> putCounts(ProxyWord.COUNTS.begin(message)));
       }
     }
 

@@ -5,9 +5,8 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.LinkAnswer;
-import io.mirrorctl.ha.link.LinkChannel;
 import io.mirrorctl.ha.link.LinkSession;
-import io.mirrorctl.ha.link.Place;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.Guest;
 import io.mirrorctl.scsi.ScsiCommand;
@@ -48,12 +47,6 @@ final class ReceivedCommands {
 
   /** It has room for what the command returns. */
   static final int RECEIVES = 1;
-
-  /**
-   * Number of the session, unit, length of the CDB, CDB, direction, memory, ping, two times,
-   * whether it is a visit, and the version of the record.
-   */
-  static final int COMMAND_BYTES = 8 + 16 + 4 + LONGEST_CDB + 4 + Place.BYTES + 8 + 8 + 8 + 4 + 8;
 
   private static final int MOST_COMMANDS = 128;
 
@@ -383,13 +376,7 @@ final class ReceivedCommands {
         LinkAnswer begun =
             link.takesLoaded(length)
                 ? link.sendLoaded(id, content, returned, whenGone)
-                : link.push(
-                    returned,
-                    there.part(0, length),
-                    LinkChannel.COMMANDS,
-                    id,
-                    content,
-                    _ -> whenGone.run());
+                : link.push(returned, there.part(0, length), id, content, _ -> whenGone.run());
         if (begun != LinkAnswer.WAIT && begun != LinkAnswer.SUCCESS) {
           result.release();
           end(GuestResult.of(ScsiStatus.BUSY));
@@ -407,9 +394,7 @@ final class ReceivedCommands {
       GuestResult said = complete(result);
       running.remove(id);
       free();
-      LinkAnswer sent =
-          link.send(
-              LinkChannel.COMMANDS, id, message -> said.write(ProxyWord.RESULT.begin(message)));
+      LinkAnswer sent = link.send(id, message -> said.write(ProxyWord.RESULT.begin(message)));
       if (sent == LinkAnswer.BUSY) {
         link.end("an answer has no room"); // else the other head would wait for ever
       }

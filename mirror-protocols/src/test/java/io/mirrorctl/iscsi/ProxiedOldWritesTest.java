@@ -10,7 +10,6 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.ha.link.LinkChannel;
 import io.mirrorctl.ha.link.TestHead;
 import io.mirrorctl.iscsi.OldWritesTest.Queued;
 import io.mirrorctl.iscsi.RawInitiator.Received;
@@ -107,8 +106,8 @@ class ProxiedOldWritesTest {
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(26));
       CompletableFuture<Received> end = CompletableFuture.supplyAsync(() -> answer(patient));
-      long before = master.heard(LinkChannel.COMMANDS, COUNTS);
-      await().until(() -> master.heard(LinkChannel.COMMANDS, COUNTS) >= before + 2);
+      long before = master.heard(COUNTS);
+      await().until(() -> master.heard(COUNTS) >= before + 2);
       queued.turn.countDown();
       assertThat(end.join().u8(3)).isEqualTo(8);
     }

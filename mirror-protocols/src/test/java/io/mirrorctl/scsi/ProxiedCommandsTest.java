@@ -13,7 +13,6 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.ha.link.LinkChannel;
 import io.mirrorctl.ha.link.TestHead;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
@@ -388,7 +387,7 @@ class ProxiedCommandsTest {
         ScsiCommand read = behind.take(READ_ONE);
         reads.add(begin(() -> read.execute(null, Initiator.PATIENT)));
       }
-      await().until(() -> first.heard(LinkChannel.COMMANDS, 2) >= places);
+      await().until(() -> first.heard(2) >= places);
       old = begin(WRITE_ONE, filled(BLOCK, 1), caller);
       await().untilTrue(asked);
       waited.set(true);
@@ -489,9 +488,9 @@ class ProxiedCommandsTest {
     CompletableFuture<Boolean> abort;
     synchronized (disk) {
       read = begin(() -> command.execute(null, Initiator.PATIENT));
-      await().until(() -> first.hasHeard(LinkChannel.COMMANDS, 2));
+      await().until(() -> first.hasHeard(2));
       abort = begin(command::abort);
-      await().until(() -> first.hasHeard(LinkChannel.COMMANDS, 4));
+      await().until(() -> first.hasHeard(4));
     }
 
     assertThat(abort.join()).isTrue();

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.ha.link.InterlinkStatus;
+import io.mirrorctl.ha.link.Interlink.InterlinkStatus;
 import io.mirrorctl.scsi.AccessState;
 import io.mirrorctl.scsi.HeadRoles;
 import io.mirrorctl.scsi.LunRecord;

@@ -2,6 +2,7 @@ package io.mirrorctl.ha.link;
 
 import static java.util.stream.Collectors.toUnmodifiableMap;
 
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -45,47 +46,39 @@ record Frame(Kind kind, boolean last, int length, long id) {
     }
   }
 
-  /** What frames say. */
+  /** What frames say, each with its channel and its number there. */
   enum Kind {
-    HELLO(LinkChannel.LINK, 1, Form.TEXT),
-    READY(LinkChannel.LINK, 2, Form.MESSAGE),
-    REFUSED(LinkChannel.LINK, 3, Form.TEXT),
-    PING(LinkChannel.LINK, 4, Form.MESSAGE),
-    PONG(LinkChannel.LINK, 5, Form.MESSAGE),
-    GOODBYE(LinkChannel.LINK, 6, Form.MESSAGE),
-    COMMAND(LinkChannel.COMMANDS, 1, Form.MESSAGE),
+    HELLO(0, 1, Form.TEXT),
+    READY(0, 2, Form.MESSAGE),
+    REFUSED(0, 3, Form.TEXT),
+    PING(0, 4, Form.MESSAGE),
+    PONG(0, 5, Form.MESSAGE),
+    GOODBYE(0, 6, Form.MESSAGE),
+    COMMAND(1, 1, Form.MESSAGE),
     /** A command with all its data, or a result with its; only if the other head takes them. */
-    LOADED_COMMAND(LinkChannel.COMMANDS, 2, Form.LOADED),
+    LOADED_COMMAND(1, 2, Form.LOADED),
     /** Data that their owner sends. */
-    PUSH(LinkChannel.DATA, 1, Form.PIECE),
+    PUSH(2, 1, Form.PIECE),
     /** Asks for data, from one place into another. */
-    PULL(LinkChannel.DATA, 2, Form.MESSAGE),
+    PULL(2, 2, Form.MESSAGE),
     /** Data that were asked for. */
-    PULLED(LinkChannel.DATA, 3, Form.PIECE),
+    PULLED(2, 3, Form.PIECE),
     /** The end of a push, or of a pull that fails. */
-    DONE(LinkChannel.DATA, 4, Form.MESSAGE),
-    NOTICE(LinkChannel.SUPERVISOR, 1, Form.MESSAGE);
+    DONE(2, 4, Form.MESSAGE),
+    /** No release sends it; it is ignored. */
+    NOTICE(3, 1, Form.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
-        Arrays.stream(values()).collect(toUnmodifiableMap(Kind::code, kind -> kind));
+        Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
-    private final LinkChannel channel;
-    private final int number;
+    /** Channel and number, as the two bytes are read together. */
+    private final int code;
+
     private final Form form;
 
-    Kind(LinkChannel channel, int number, Form form) {
-      this.channel = channel;
-      this.number = number;
+    Kind(int channel, int number, Form form) {
+      this.code = channel | number << 8;
       this.form = form;
-    }
-
-    /** Channel and kind, as the two bytes are read together. */
-    private int code() {
-      return channel.number() | number << 8;
-    }
-
-    LinkChannel channel() {
-      return channel;
     }
 
     private boolean hasMessage() {
@@ -131,9 +124,6 @@ record Frame(Kind kind, boolean last, int length, long id) {
    * @param into in little-endian order
    */
   void write(ByteBuffer into) {
-    into.putInt(length)
-        .putShort((short) kind.code())
-        .putShort((short) (last ? LAST : 0))
-        .putLong(id);
+    into.putInt(length).putShort((short) kind.code).putShort((short) (last ? LAST : 0)).putLong(id);
   }
 }

@@ -1,8 +1,10 @@
 package io.mirrorctl.ha.link;
 
+import com.google.common.collect.Comparators;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.net.ConnectionWatch;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Input;
@@ -19,13 +21,16 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLException;
 import org.jspecify.annotations.Nullable;
 
@@ -75,8 +80,7 @@ public final class Interlink implements Closeable {
   @GuardedBy("lock")
   private @Nullable LinkSession newest;
 
-  @GuardedBy("lock")
-  private int threads;
+  private final AtomicInteger threads = new AtomicInteger();
 
   private volatile boolean closed;
   private volatile InterlinkStatus status;
@@ -148,19 +152,23 @@ public final class Interlink implements Closeable {
   private void count(int change) {
     lock.lock();
     try {
-      threads += change;
+      threads.addAndGet(change);
       changed.signalAll();
     } finally {
       lock.unlock();
     }
   }
 
-  /** Waits until no more than so many threads are left, or it has taken too long. */
-  private boolean awaitThreads(int most, Duration longest) throws InterruptedException {
+  /**
+   * Waits for something that {@link #changed} is signalled for; false if it has taken too long.
+   *
+   * @param reached asked with the lock held
+   */
+  private boolean await(BooleanSupplier reached, Duration longest) throws InterruptedException {
     long until = env.ticker().read() + longest.toNanos();
     lock.lock();
     try {
-      while (threads > most) {
+      while (!reached.getAsBoolean()) {
         long left = until - env.ticker().read();
         if (left <= 0) {
           return false;
@@ -184,29 +192,11 @@ public final class Interlink implements Closeable {
         if (!isOurs || connect(other.get())) {
           pause = FIRST_PAUSE;
         }
-        pause(pause);
-        pause = longer(pause);
+        boolean _ = await(() -> closed, pause);
+        pause = Comparators.min(pause.multipliedBy(2), LONGEST_PAUSE);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-    }
-  }
-
-  private static Duration longer(Duration pause) {
-    Duration twice = pause.multipliedBy(2);
-    return twice.compareTo(LONGEST_PAUSE) < 0 ? twice : LONGEST_PAUSE;
-  }
-
-  /** Waits for that long, or until this is closed. */
-  private void pause(Duration time) throws InterruptedException {
-    long until = env.ticker().read() + time.toNanos();
-    lock.lock();
-    try {
-      for (long left = time.toNanos(); left > 0 && !closed; left = until - env.ticker().read()) {
-        env.await(lock, changed, left);
-      }
-    } finally {
-      lock.unlock();
     }
   }
 
@@ -427,12 +417,12 @@ public final class Interlink implements Closeable {
       last.sayGoodbye();
     }
     try {
-      boolean _ = awaitThreads(1, GOODBYE); // but the watch
+      boolean _ = await(() -> threads.get() <= 1, GOODBYE); // but the watch
       for (Closeable socket : sockets) {
         socket.close();
       }
       watch.stop();
-      if (!awaitThreads(0, END)) {
+      if (!await(() -> threads.get() == 0, END)) {
         LOG.log(Level.ERROR, "interlink: its threads have not ended");
       }
     } catch (InterruptedException e) {
@@ -441,4 +431,30 @@ public final class Interlink implements Closeable {
       watch.stop();
     }
   }
+
+  /**
+   * What a head knows of itself and the other one. Asked anew for each connection; must not block.
+   */
+  public interface LinkView {
+
+    /** This head. */
+    LinkPeer self();
+
+    /** The other one, if the cluster has it in its view. */
+    Optional<LinkPeer> other();
+
+    /** What both must have in common. */
+    LinkTerms terms();
+  }
+
+  /**
+   * How a head is connected to the other one, for operators.
+   *
+   * @param since when it went up, or down
+   * @param trouble why there was no connection when one was last tried; empty if it is up, or none
+   *     was tried
+   * @param connections that there have been so far
+   */
+  public record InterlinkStatus(
+      boolean up, Instant since, Optional<String> trouble, long connections) {}
 }

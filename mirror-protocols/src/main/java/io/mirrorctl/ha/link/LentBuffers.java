@@ -4,6 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.ha.link.Loan.Access;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.List;

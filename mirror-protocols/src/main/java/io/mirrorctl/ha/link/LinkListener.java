@@ -15,14 +15,12 @@ public interface LinkListener {
   /**
    * A message.
    *
-   * @param channel {@link LinkChannel#COMMANDS} or {@link LinkChannel#SUPERVISOR}
    * @param id that its sender gave it
    * @param message 256 bytes in little-endian order, followed by the data that came along; valid
    *     during this call
    * @throws ProtocolViolation if the other head cannot have meant it, which ends the link
    */
-  void received(LinkSession link, LinkChannel channel, long id, ByteBuffer message)
-      throws ProtocolViolation;
+  void received(LinkSession link, long id, ByteBuffer message) throws ProtocolViolation;
 
   /**
    * The heads are not connected any more: all that waited has ended, and no more calls follow for

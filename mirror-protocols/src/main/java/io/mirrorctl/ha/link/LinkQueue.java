@@ -4,6 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Burst;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.ha.link.Frame.Kind;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;

@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.ha.link.Frame.Kind;
 import io.mirrorctl.ha.link.Loan.Access;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ConnectionWatch;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.ProtocolViolation;
@@ -132,13 +133,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /**
    * Sends a message. The other head gets messages in the order in which they were sent.
    *
-   * @param channel {@link LinkChannel#COMMANDS} or {@link LinkChannel#SUPERVISOR}
    * @param id for the other head's listener
    * @param content writes up to 256 bytes by relative puts, in little-endian order
    * @return SUCCESS, BUSY or DISCONNECTED
    */
-  public LinkAnswer send(LinkChannel channel, long id, Consumer<ByteBuffer> content) {
-    return queue.send(kind(channel), id, content);
+  public LinkAnswer send(long id, Consumer<ByteBuffer> content) {
+    return queue.send(Kind.COMMAND, id, content);
   }
 
   /** Whether this may be the data of {@link #sendLoaded}; else they go by {@link #lend}. */
@@ -147,8 +147,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /**
-   * Sends a message on {@link LinkChannel#COMMANDS} followed by data, which {@link #takesLoaded}
-   * has allowed.
+   * Sends a message followed by data, which {@link #takesLoaded} has allowed.
    *
    * @param data what remains of it; the link's until the end is reported, or the link is down
    * @param whenGone called once if this returns SUCCESS; must not wait
@@ -162,14 +161,6 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /** The data that follow a received message; nothing remains if there are none. */
   public static ByteBuffer dataBehind(ByteBuffer message) {
     return message.duplicate().position(Frame.MESSAGE_BYTES);
-  }
-
-  private static Kind kind(LinkChannel channel) {
-    return switch (channel) {
-      case COMMANDS -> Kind.COMMAND;
-      case SUPERVISOR -> Kind.NOTICE;
-      case LINK, DATA -> throw new IllegalArgumentException(channel + " is the link's own");
-    };
   }
 
   /**
@@ -195,17 +186,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
   /**
    * The same with a message that the other head gets when all data are there.
    *
-   * @param channel as for {@link #send}, and so what follows
+   * @param id as for {@link #send}, and so the content
    * @return WAIT, or why neither is sent
    */
   public LinkAnswer push(
-      ByteBuffer data,
-      Place to,
-      LinkChannel channel,
-      long id,
-      Consumer<ByteBuffer> content,
-      Completion completion) {
-    return push(data, to, LinkQueue.encode(kind(channel), id, content), completion);
+      ByteBuffer data, Place to, long id, Consumer<ByteBuffer> content, Completion completion) {
+    return push(data, to, LinkQueue.encode(Kind.COMMAND, id, content), completion);
   }
 
   private LinkAnswer push(
@@ -459,8 +445,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
       }
       case PONG -> pings.answered(frame.id());
       case GOODBYE -> end("closed by the other head");
-      case COMMAND, LOADED_COMMAND, NOTICE ->
-          listener.received(this, frame.kind().channel(), frame.id(), payload);
+      case COMMAND, LOADED_COMMAND -> listener.received(this, frame.id(), payload);
+      case NOTICE -> {}
       case PUSH -> {
         boolean lent = put(payload);
         if (frame.last()) {

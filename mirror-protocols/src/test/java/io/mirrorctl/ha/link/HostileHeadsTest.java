@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Input;

@@ -7,7 +7,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.ha.link.Loan.Access;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.ProtocolViolation;
@@ -131,11 +133,10 @@ class InterlinkFuzzTest {
     }
 
     @Override
-    public void received(LinkSession link, LinkChannel channel, long id, ByteBuffer message)
-        throws ProtocolViolation {
+    public void received(LinkSession link, long id, ByteBuffer message) throws ProtocolViolation {
       assertThat(message.remaining()).isGreaterThanOrEqualTo(Frame.MESSAGE_BYTES);
-      told.add(channel.name());
-      proxy.received(link, channel, id, message);
+      told.add("message");
+      proxy.received(link, id, message);
     }
 
     @Override

@@ -1,12 +1,12 @@
 package io.mirrorctl.ha.link;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.ha.link.Loan.Access;
+import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -89,16 +89,13 @@ class InterlinkTest {
         .isEqualTo(LinkAnswer.WAIT);
     for (int i = 0; i < 500; i++) {
       byte content = (byte) i;
-      assertThat(here.send(LinkChannel.COMMANDS, i, message -> message.put(content)))
-          .isEqualTo(LinkAnswer.SUCCESS);
+      assertThat(here.send(i, message -> message.put(content))).isEqualTo(LinkAnswer.SUCCESS);
     }
 
     await().until(() -> second.told.size() == 501 && !ended.isEmpty());
     assertThat(second.told.subList(1, 501))
         .isEqualTo(
-            IntStream.range(0, 500)
-                .mapToObj(i -> "COMMANDS %d %d".formatted(i, (byte) i))
-                .toList());
+            IntStream.range(0, 500).mapToObj(i -> "message %d %d".formatted(i, (byte) i)).toList());
     assertThat(ended).containsExactly(LinkAnswer.SUCCESS);
     assertThat(room).isEqualTo(ByteBuffer.wrap(data));
   }
@@ -111,15 +108,13 @@ class InterlinkTest {
     LinkSession here = first.connected();
     for (int i = 1; i <= 3; i++) {
       int number = i;
-      assertThat(here.send(LinkChannel.COMMANDS, i, message -> message.put((byte) number)))
-          .isEqualTo(LinkAnswer.SUCCESS);
-      await().until(() -> second.heard(LinkChannel.COMMANDS, number) == 1);
+      assertThat(here.send(i, message -> message.put((byte) number))).isEqualTo(LinkAnswer.SUCCESS);
+      await().until(() -> second.heard(number) == 1);
     }
 
     disk.countDown();
-    assertThat(here.send(LinkChannel.COMMANDS, 4, message -> message.put((byte) 4)))
-        .isEqualTo(LinkAnswer.SUCCESS);
-    await().until(() -> second.heard(LinkChannel.COMMANDS, 4) == 1);
+    assertThat(here.send(4, message -> message.put((byte) 4))).isEqualTo(LinkAnswer.SUCCESS);
+    await().until(() -> second.heard(4) == 1);
     assertThat(second.told).hasSize(5).doesNotContain("down");
   }
 
@@ -136,10 +131,10 @@ class InterlinkTest {
           }
         };
     LinkSession here = first.connected();
-    assertThat(here.send(LinkChannel.COMMANDS, 1, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
     await().untilTrue(isHeld);
-    assertThat(here.send(LinkChannel.COMMANDS, 2, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
-    await().until(() -> second.heard(LinkChannel.COMMANDS, 0) == 2); // by another thread
+    assertThat(here.send(2, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
+    await().until(() -> second.heard(0) == 2); // by another thread
 
     disk.countDown();
     await().until(() -> second.told.contains("down"));
@@ -239,8 +234,6 @@ class InterlinkTest {
     assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {})).isEqualTo(LinkAnswer.INVALID);
     assertThat(here.pull(new Place(0, 1, 0, 0), ByteBuffer.allocate(0), _ -> {}))
         .isEqualTo(LinkAnswer.INVALID);
-    assertThatThrownBy(() -> here.send(LinkChannel.LINK, 1, _ -> {}))
-        .isInstanceOf(IllegalArgumentException.class);
   }
 
   @Test
@@ -290,7 +283,7 @@ class InterlinkTest {
     await().until(() -> first.told.contains("down"));
     assertThat(ended).hasSize(begun).contains(LinkAnswer.DISCONNECTED);
     assertThat(endedAtDown).containsOnly(-1);
-    assertThat(here.send(LinkChannel.COMMANDS, 1, _ -> {})).isEqualTo(LinkAnswer.DISCONNECTED);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkAnswer.DISCONNECTED);
     assertThat(here.push(ByteBuffer.allocate(1), new Place(0, 1, 0, 1), ended::add))
         .isEqualTo(LinkAnswer.DISCONNECTED);
     assertThat(ended).hasSize(begun);

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
+import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.net.Endpoint;
 import java.lang.reflect.RecordComponent;
 import java.time.Duration;

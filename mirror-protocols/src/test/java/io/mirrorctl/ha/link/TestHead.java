@@ -7,6 +7,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.ha.link.Interlink.LinkView;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ProtocolViolation;
@@ -42,7 +43,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   final ThreadPoolExecutor threads = (ThreadPoolExecutor) Executors.newCachedThreadPool();
   final Interlink link;
 
-  /** {@code up}, {@code down}, and messages by channel, number and first byte. */
+  /** {@code up}, {@code down}, and messages by number and first byte. */
   final List<String> told = new CopyOnWriteArrayList<>();
 
   volatile LinkTerms terms = TERMS;
@@ -78,8 +79,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
           public void up(LinkSession link) {}
 
           @Override
-          public void received(
-              LinkSession link, LinkChannel channel, long id, ByteBuffer message) {}
+          public void received(LinkSession link, long id, ByteBuffer message) {}
 
           @Override
           public void down(LinkSession link, String why) {}
@@ -143,15 +143,15 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     return session != null;
   }
 
-  /** Whether a message has come on a channel that begins with this byte. */
-  public boolean hasHeard(LinkChannel channel, int first) {
-    return heard(channel, first) > 0;
+  /** Whether a message has come that begins with this byte. */
+  public boolean hasHeard(int first) {
+    return heard(first) > 0;
   }
 
   /** How many of these have come. */
-  public long heard(LinkChannel channel, int first) {
+  public long heard(int first) {
     return told.stream()
-        .filter(one -> one.startsWith(channel + " ") && one.endsWith(" " + first))
+        .filter(one -> one.startsWith("message ") && one.endsWith(" " + first))
         .count();
   }
 
@@ -182,11 +182,10 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   @Override
-  public void received(LinkSession from, LinkChannel channel, long id, ByteBuffer message)
-      throws ProtocolViolation {
+  public void received(LinkSession from, long id, ByteBuffer message) throws ProtocolViolation {
     readers.add(Thread.currentThread());
-    told.add("%s %d %d".formatted(channel, id, message.get(0)));
-    also.received(from, channel, id, message);
+    told.add("message %d %d".formatted(id, message.get(0)));
+    also.received(from, id, message);
     Runnable now = work;
     from.begin(_ -> now.run());
   }
