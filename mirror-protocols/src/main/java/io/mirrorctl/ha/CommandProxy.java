@@ -24,8 +24,8 @@ import org.jspecify.annotations.Nullable;
  * Has the other head carry out commands that come to this one (proxy mode), and carries out those
  * that come to the other one, over an interlink whose listener this is.
  *
- * <p>Threading: safe from any thread. A command that is carried out for the other head takes a
- * thread of {@link Env#io}.
+ * <p>Threading: safe from any thread. A command of the other head that has to wait takes a thread
+ * of {@link Env#io}.
  */
 public final class CommandProxy implements LinkListener, MasterPath {
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(2);

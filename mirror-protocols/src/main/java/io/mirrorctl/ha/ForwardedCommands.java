@@ -42,6 +42,9 @@ import org.jspecify.annotations.Nullable;
  * <p>The master begins a change only as long as the initiator surely counts on it. So when the link
  * goes down, it is enough to wait for that long: what has not begun by then never does.
  *
+ * <p>Commands leave as soon as their batch is submitted. Holding them back for larger writes saves
+ * system calls, but costs as many changes of threads, and latency.
+ *
  * <p>Threading: safe from any thread.
  */
 final class ForwardedCommands {

@@ -14,7 +14,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The thread that reads an interlink. It also submits the commands that arrive together, so that no
- * other thread has to be woken for them.
+ * other thread has to be woken for them. It does not wait for their completions: that was measured
+ * to cost more system calls than it saves.
  *
  * <p>A disk may block the thread that submits. Then {@link #look} has another thread read on, so
  * that pings are answered.
