@@ -97,7 +97,7 @@ class PlantedForwardingBugsTest {
             "a head trusts the other one's judgement",
             "scsi/ScsiTask",
             "Admission.check(",
-            "if (!nexus.isGuest()) Admission.check(",
+            "if (!nexus().isGuest()) Admission.check(",
             RESERVATION,
             "[the write]"),
         bug(
