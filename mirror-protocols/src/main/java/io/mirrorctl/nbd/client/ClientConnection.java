@@ -95,17 +95,14 @@ final class ClientConnection implements ReplyReader.Requests {
   ClientConnection(
       ClientSocket socket,
       ServerExport export,
-      UnflushedWrites unflushed,
-      Duration requestTimeout,
-      Env env,
-      String name,
+      ClientSession.Setup setup,
       Consumer<ClientConnection> whenEnded) {
     this.socket = socket;
     this.host = export.toleratesResets() ? Optional.of(new HostWatch(socket)) : Optional.empty();
-    this.unflushed = unflushed;
-    this.requestTimeout = requestTimeout;
-    this.env = env;
-    this.name = name;
+    this.unflushed = setup.unflushed();
+    this.requestTimeout = setup.config().requestTimeout();
+    this.env = setup.env();
+    this.name = setup.uri().toString();
     this.whenEnded = whenEnded;
     this.replies = new ReplyReader(export, this);
     this.requests = new ConnectionRequests(env.ticker(), socket::wakeup);

@@ -91,6 +91,19 @@ final class ClientSession {
                       env.randomUuid(), !config.readOnly(), false, config.user());
       return of(uri, config, self, env);
     }
+
+    Deadline in(Duration limit) {
+      return Deadline.in(limit, env.ticker());
+    }
+
+    /** For an attempt to connect that begins now. */
+    Deadline connectDeadline() {
+      return in(config.connectTimeout());
+    }
+
+    ClientHandshake greet(ClientSocket socket, Deadline deadline) throws IOException {
+      return new ClientHandshake(socket, uri, config.tls(), deadline);
+    }
   }
 
   /**
@@ -108,7 +121,8 @@ final class ClientSession {
     try {
       Map<Integer, Long> owed = setup.owed().owed();
       SessionId id = setup.sessions().get();
-      ServerExport export = negotiate(setup, socket, before.isPresent(), id, owed, deadline);
+      DiskClient self = before.isPresent() ? setup.self().returning() : setup.self();
+      ServerExport export = setup.greet(socket, deadline).negotiate(self, id, owed);
       export.checkUsable(config.readOnly());
       Optional<String> whyNot = before.flatMap(b -> b.whyNot(export));
       if (whyNot.isPresent()) {
@@ -144,9 +158,7 @@ final class ClientSession {
       var reader =
           new DiskClient.Single(
               setup.env().randomUuid(), false, false, "a client that looks whose disk this is");
-      Optional<ServerExport> export =
-          ClientHandshake.look(
-              socket, setup.uri(), setup.config().tls(), reader, insists, deadline);
+      Optional<ServerExport> export = setup.greet(socket, deadline).look(reader, insists);
       if (export.isEmpty()) {
         return Optional.empty();
       }
@@ -159,32 +171,6 @@ final class ClientSession {
         socket.abort();
       }
     }
-  }
-
-  /** What the export is like at the moment, by a connection for this question alone. */
-  static ServerExport describe(Setup setup, Deadline deadline) throws IOException {
-    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
-    try {
-      return ClientHandshake.describe(socket, setup.uri(), setup.config().tls(), deadline);
-    } finally {
-      socket.abort();
-    }
-  }
-
-  /**
-   * @param returns whether the device has been connected before
-   */
-  private static ServerExport negotiate(
-      Setup setup,
-      ClientSocket socket,
-      boolean returns,
-      SessionId id,
-      Map<Integer, Long> owed,
-      Deadline deadline)
-      throws IOException {
-    DiskClient self = returns ? setup.self().returning() : setup.self();
-    return ClientHandshake.negotiate(
-        socket, setup.uri(), setup.config().tls(), self, id, owed, deadline);
   }
 
   /** The export has changed so that this device cannot go on with it. */
@@ -205,12 +191,13 @@ final class ClientSession {
       List<ClientSocket> sockets) {
     while (sockets.size() < setup.config().connections()) {
       // requests may be waiting for the first one, which is ready
-      Deadline soon = Deadline.in(FURTHER_TIMEOUT, setup.env().ticker()).orEarlier(deadline);
+      Deadline soon = setup.in(FURTHER_TIMEOUT).orEarlier(deadline);
       ClientSocket socket = null;
       boolean same = false;
       try {
         socket = ClientSocket.connect(setup.uri().address(), soon);
-        same = negotiate(setup, socket, true, id, owed, soon).equals(export);
+        same =
+            setup.greet(socket, soon).negotiate(setup.self().returning(), id, owed).equals(export);
       } catch (IOException e) {
         System.getLogger(NbdDevice.class.getName())
             .log(
@@ -234,16 +221,7 @@ final class ClientSession {
 
   private synchronized void start(Setup setup, List<ClientSocket> sockets) {
     for (ClientSocket socket : sockets) {
-      var connection =
-          new ClientConnection(
-              socket,
-              export,
-              setup.unflushed(),
-              setup.config().requestTimeout(),
-              setup.env(),
-              setup.uri().toString(),
-              this::ended);
-      connections.add(connection);
+      connections.add(new ClientConnection(socket, export, setup, this::ended));
     }
     for (ClientConnection connection : connections) {
       running++;

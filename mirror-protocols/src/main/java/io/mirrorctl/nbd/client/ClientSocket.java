@@ -68,7 +68,7 @@ final class ClientSocket implements Closeable {
     this.key = key;
   }
 
-  // ---- connecting --------------------------------------------------------------------------
+  // ---- connecting  --------------------------------------------------------------------------
 
   /**
    * Connects, over each address of the host in turn.
@@ -109,6 +109,22 @@ final class ClientSocket implements Closeable {
       throw e.getCause() instanceof UnknownHostException
           ? new IOException(unknown, e.getCause())
           : e;
+    }
+  }
+
+  /** What is done on a connection that is made for that alone. */
+  @FunctionalInterface
+  interface Call {
+    void on(ClientSocket socket) throws IOException;
+  }
+
+  /** Connects, makes the call, and hangs up. */
+  static void call(Endpoint server, Deadline deadline, Call call) throws IOException {
+    ClientSocket socket = connect(server, deadline);
+    try {
+      call.on(socket);
+    } finally {
+      socket.abort();
     }
   }
 

@@ -61,14 +61,23 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   private final ServerLink link;
   private final ServerExport export;
 
+  /** Present for a node whose server knows nodes. */
+  private final Optional<DiskServerCalls> calls;
+
   /** As far as is known: a server may turn out to be slow with what it offers. */
   private volatile Set<DeviceFeature> features;
 
-  private NbdDevice(NbdUri uri, NbdClientConfig config, ServerLink link) {
-    this.name = uri.toString();
+  private NbdDevice(ClientSession.Setup setup, ServerLink link) {
+    this.name = setup.uri().toString();
     this.link = link;
     this.export = link.export();
-    this.features = Set.copyOf(export.features(config.readOnly()));
+    this.features = Set.copyOf(export.features(setup.config().readOnly()));
+    this.calls =
+        setup
+            .config()
+            .node()
+            .filter(_ -> knowsNodes())
+            .map(self -> new DiskServerCalls(link, setup, self));
   }
 
   /**
@@ -108,7 +117,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
       throw new InterruptedIOException(uri + ": interrupted before connecting");
     }
     try {
-      return new NbdDevice(uri, setup.config(), ServerLink.open(setup));
+      return new NbdDevice(setup, ServerLink.open(setup));
     } catch (InterruptedIOException e) {
       throw e;
     } catch (DeviceException e) {
@@ -188,7 +197,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
 
   @Override
   public Optional<RemoteSessions> sessions() {
-    return link.sessions();
+    return calls.map(sessions -> sessions);
   }
 
   @Override
@@ -198,7 +207,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
 
   @Override
   public void admitBy(Admission admission) {
-    link.admitBy(admission);
+    link.disk().admitBy(admission);
   }
 
   @Override
@@ -213,12 +222,12 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
 
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
-    return link.fences().fence(victims);
+    return calls.isPresent() ? calls.get().fence(victims) : Fence.NOT_POSSIBLE;
   }
 
   @Override
   public void fenceFirst(Map<Integer, Long> victims) {
-    link.fences().fenceFirst(victims);
+    calls.ifPresent(server -> server.fenceFirst(victims));
   }
 
   @Override

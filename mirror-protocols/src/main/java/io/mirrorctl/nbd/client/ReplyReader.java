@@ -257,7 +257,7 @@ final class ReplyReader {
       mustBe(offset >= request.offset && offset < end);
       place = " at byte " + offset;
     }
-    String said = textLength == 0 ? "" : ": " + ClientHandshake.printable(new String(text, UTF_8));
+    String said = textLength == 0 ? "" : ": " + OptionChannel.printable(new String(text, UTF_8));
     refuse(error, place + said);
     chunkEnds();
     return true;

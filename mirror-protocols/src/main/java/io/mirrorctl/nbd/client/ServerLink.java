@@ -6,7 +6,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
-import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.client.NbdRequest.Failure;
@@ -17,8 +16,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.ReentrantLock;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Keeps a session with the server, renews it when it is lost, and decides what becomes of the
@@ -36,7 +34,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * the outage lasts.
  *
  * <p>Threading: {@link #submit} and the accessors from any thread. One thread, the keeper, waits
- * for the end of a session and makes the next one. {@code lock} guards all state and is not held
+ * for the end of a session and makes the next one. The monitor guards all state and is not held
  * while anything waits; sessions are asked to do things outside of it.
  */
 final class ServerLink {
@@ -72,54 +70,50 @@ final class ServerLink {
   private volatile ServerExport export;
 
   private final DiskCheck disk;
-  private final FenceCalls fences;
-
-  private final ReentrantLock lock = new ReentrantLock();
-  private final Condition changed = lock.newCondition();
 
   /** The session that takes requests; null while there is none or it may not be used. */
   private volatile ClientSession open;
 
   /** The present session, whether or not it may be used; null between two. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private ClientSession session;
 
   /** The last session that could take requests. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Optional<LostSession> latest;
 
   /** Used under the lock, which is never held while failures are reported. */
   private final ParkedRequests parked = new ParkedRequests();
 
   /** Why answered writes may be lost, if so and nobody has acknowledged that. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Failure loss;
 
   /** What the server of the last session had, if it reports that. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Optional<UUID> storage;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private final Outage outage;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private final Doubt doubt;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private long reconnects;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean closing;
 
   /** How requests fail from then on. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Failure closed = CLOSED;
 
   /** The keeper, while it is trying to connect and may be interrupted. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Thread connecting;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean keeperEnded;
 
   private ServerLink(ClientSession.Setup setup, ClientSession first) {
@@ -129,7 +123,7 @@ final class ServerLink {
     this.name = setup.uri().toString();
     this.export = first.export();
     this.disk = new DiskCheck(setup, export);
-    this.fences = new FenceCalls(setup, export, disk, this::storage, this::breakOff);
+
     this.doubt = new Doubt(env.ticker());
     this.outage = new Outage(env.ticker(), setup.config().retryLimit());
     this.session = first;
@@ -140,13 +134,10 @@ final class ServerLink {
 
   /** Connects for the first time; that is not retried. */
   static ServerLink open(ClientSession.Setup setup) throws IOException {
-    NbdClientConfig config = setup.config();
-    Env env = setup.env();
-    Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
-    var first = ClientSession.open(setup, Optional.empty(), deadline);
+    var first = ClientSession.open(setup, Optional.empty(), setup.connectDeadline());
     var link = new ServerLink(setup, first);
     try {
-      env.io().execute(() -> link.keep(first));
+      setup.env().io().execute(() -> link.keep(first));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       var why = new IOException("there is no thread to keep the connection: " + noThread, noThread);
       first.breakOff(why);
@@ -166,9 +157,16 @@ final class ServerLink {
    */
   void remeasure() throws IOException {
     if (setup.self() instanceof DiskClient.Attached) {
-      Deadline deadline = Deadline.in(setup.config().connectTimeout(), env.ticker());
-      export = export.grownTo(ClientSession.describe(setup, deadline).sizeBytes());
+      Deadline deadline = setup.connectDeadline();
+      ClientSocket.call(
+          setup.uri().address(),
+          deadline,
+          socket -> grow(setup.greet(socket, deadline).describe().sizeBytes()));
     }
+  }
+
+  private void grow(long bytes) {
+    export = export.grownTo(bytes);
   }
 
   // ---- for users ---------------------------------------------------------------------------
@@ -181,16 +179,13 @@ final class ServerLink {
         return;
       }
       Failure refusal;
-      lock.lock();
-      try {
+      synchronized (this) {
         refusal = closing ? closed : loss != null ? loss : outage.verdict();
         if (refusal == null && (open == now || open == null)) {
           // the keeper has not noticed the end of the session yet, or there is no session
           parked.add(request);
           return;
         }
-      } finally {
-        lock.unlock();
       }
       if (refusal != null) {
         request.fail(refusal);
@@ -210,117 +205,69 @@ final class ServerLink {
   }
 
   /** Refuses if the device is closed. */
-  void checkOpen(String device) throws DeviceException {
-    lock.lock();
-    try {
-      if (closing) {
-        throw new DeviceException(IoFailure.CLOSED, device + ": " + CLOSED.text());
-      }
-    } finally {
-      lock.unlock();
+  synchronized void checkOpen(String device) throws DeviceException {
+    if (closing) {
+      throw new DeviceException(IoFailure.CLOSED, device + ": " + CLOSED.text());
     }
   }
 
   /** Takes a request back that no server has seen; false if it is too late for that. */
-  boolean withdraw(NbdRequest request) {
-    lock.lock();
-    try {
-      return parked.withdraw(request);
-    } finally {
-      lock.unlock();
-    }
+  synchronized boolean withdraw(NbdRequest request) {
+    return parked.withdraw(request);
   }
 
   /** See {@link io.mirrorctl.core.block.VolatileDevice#acknowledgeLoss}. */
-  void acknowledgeLoss() {
-    lock.lock();
-    try {
-      if (loss != null) {
-        // nothing was served since the loss, so this forgets just what may be lost
-        unflushed.forget();
-        loss = null;
-        admit();
-      }
-    } finally {
-      lock.unlock();
+  synchronized void acknowledgeLoss() {
+    if (loss != null) {
+      // nothing was served since the loss, so this forgets just what may be lost
+      unflushed.forget();
+      loss = null;
+      admit();
     }
   }
 
   /** See {@link io.mirrorctl.core.block.VolatileDevice#isInDoubt}. */
-  boolean isInDoubt() {
-    lock.lock();
-    try {
-      return doubt.exists(closing);
-    } finally {
-      lock.unlock();
-    }
+  synchronized boolean isInDoubt() {
+    return doubt.exists(closing);
   }
 
   /** See {@link io.mirrorctl.core.block.VolatileDevice#hurry}. */
-  void hurry() {
-    lock.lock();
-    try {
-      outage.extend(Duration.ZERO);
-      changed.signalAll();
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  /** Present for a node whose server knows nodes. */
-  Optional<RemoteSessions> sessions() {
-    return setup
-        .config()
-        .node()
-        .filter(_ -> export.storage().isPresent())
-        .map(self -> new LinkSessions(this, setup, self));
+  synchronized void hurry() {
+    outage.extend(Duration.ZERO);
+    notifyAll();
   }
 
   /** See {@link RemoteSessions#lost}. */
-  Optional<LostSession> lostSession() {
-    lock.lock();
-    try {
-      return session == null && !closing ? latest : Optional.empty();
-    } finally {
-      lock.unlock();
-    }
+  synchronized Optional<LostSession> lostSession() {
+    return session == null && !closing ? latest : Optional.empty();
   }
 
   /** Fails all requests for good, unless a session after this one may have sent them again. */
   boolean abandon(LostSession cut) {
-    lock.lock();
-    try {
+    synchronized (this) {
       if (!lostSession().equals(Optional.of(cut))) {
         return false;
       }
       closed = ABANDONED;
       beginClosing();
-    } finally {
-      lock.unlock();
     }
     parked.tellOfFailures();
     return true;
   }
 
-  FenceCalls fences() {
-    return fences;
+  DiskCheck disk() {
+    return disk;
   }
 
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#admitBy}. */
-  void admitBy(VolatileDevice.Admission admission) {
-    disk.admitBy(admission);
-  }
-
-  private Optional<UUID> storage() {
-    lock.lock();
-    try {
+  /** What the server of the last session had, which was the right one. */
+  Optional<UUID> storage() {
+    synchronized (this) {
       return storage;
-    } finally {
-      lock.unlock();
     }
   }
 
-  private void breakOff(DeviceException why) {
+  /** Ends the present session, if there is one. */
+  void breakOff(DeviceException why) {
     present().ifPresent(now -> now.breakOff(why));
   }
 
@@ -329,31 +276,21 @@ final class ServerLink {
     present().ifPresent(now -> now.answerWithin(limit));
   }
 
-  private Optional<ClientSession> present() {
-    lock.lock();
-    try {
-      return Optional.ofNullable(session);
-    } finally {
-      lock.unlock();
-    }
+  private synchronized Optional<ClientSession> present() {
+    return Optional.ofNullable(session);
   }
 
-  NbdStatus status() {
-    lock.lock();
-    try {
-      NbdStatus.Connection connection =
-          closing
-              ? NbdStatus.Connection.CLOSED
-              : session != null
-                  ? NbdStatus.Connection.CONNECTED
-                  : outage.verdict() != null
-                      ? NbdStatus.Connection.GONE
-                      : NbdStatus.Connection.RECONNECTING;
-      String text = session != null ? "" : outage.words();
-      return new NbdStatus(connection, text, loss != null, reconnects);
-    } finally {
-      lock.unlock();
-    }
+  synchronized NbdStatus status() {
+    NbdStatus.Connection connection =
+        closing
+            ? NbdStatus.Connection.CLOSED
+            : session != null
+                ? NbdStatus.Connection.CONNECTED
+                : outage.verdict() != null
+                    ? NbdStatus.Connection.GONE
+                    : NbdStatus.Connection.RECONNECTING;
+    String text = session != null ? "" : outage.words();
+    return new NbdStatus(connection, text, loss != null, reconnects);
   }
 
   /**
@@ -364,12 +301,9 @@ final class ServerLink {
    */
   void close(long goodbye) {
     ClientSession last;
-    lock.lock();
-    try {
+    synchronized (this) {
       last = session;
       beginClosing();
-    } finally {
-      lock.unlock();
     }
     parked.tellOfFailures();
     if (last != null) {
@@ -378,7 +312,7 @@ final class ServerLink {
     awaitKeeper(last);
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void beginClosing() {
     closing = true;
     admit();
@@ -386,28 +320,23 @@ final class ServerLink {
     if (connecting != null) {
       connecting.interrupt();
     }
-    changed.signalAll();
+    notifyAll();
   }
 
-  private void awaitKeeper(ClientSession last) {
+  private synchronized void awaitKeeper(ClientSession last) {
     boolean interrupted = false;
-    lock.lock();
-    try {
-      while (!keeperEnded) {
-        try {
-          changed.await();
-        } catch (InterruptedException e) {
-          interrupted = true;
-          if (last != null) {
-            last.breakOff(new DeviceException(IoFailure.CLOSED, "closed in a hurry"));
-          }
+    while (!keeperEnded) {
+      try {
+        wait();
+      } catch (InterruptedException e) {
+        interrupted = true;
+        if (last != null) {
+          last.breakOff(new DeviceException(IoFailure.CLOSED, "closed in a hurry"));
         }
       }
-    } finally {
-      lock.unlock();
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
     }
   }
 
@@ -430,67 +359,54 @@ final class ServerLink {
       }
     } finally {
       thread.setName(idleName);
-      lock.lock();
-      try {
+      synchronized (this) {
         closing = true;
         admit();
         parked.fail(CLOSED);
-      } finally {
-        lock.unlock();
       }
       parked.tellOfFailures();
       keeperEnds();
     }
   }
 
-  private void keeperEnds() {
-    lock.lock();
-    try {
-      keeperEnded = true;
-      changed.signalAll();
-    } finally {
-      lock.unlock();
-    }
+  private synchronized void keeperEnds() {
+    keeperEnded = true;
+    notifyAll();
   }
 
   /** Decides about all requests of a session that has ended; false if it was the last one. */
-  private boolean takeApart(ClientSession ended, boolean first) {
-    lock.lock();
-    try {
-      session = null;
-      admit();
-      List<NbdRequest> left = ended.orphans();
-      boolean ofUse = first || ended.answeredAny() || left.isEmpty();
-      outage.sessionEnded(ofUse, left, ended.reason());
-      if (ofUse) {
-        outage.extend(ended.timeLeft());
-      }
-      boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
-      // our own servers end what they had before they take the next session
-      doubt.sessionEnded(
-          cutOff && storage.isEmpty() && left.stream().anyMatch(NbdRequest::mayChange));
-      parked.addFirst(left);
-      if (closing) {
-        parked.fail(CLOSED);
-        return false;
-      }
-      log(Level.WARNING, "connection lost, requests under way: " + left.size());
-      if (storage.isEmpty() && setup.config().node().isPresent()) {
-        lost(SHARED_LOSS.by(ended.reason()));
-      } else if (storage.isEmpty() && unflushed.exist()) {
-        lost(LOSS.by(ended.reason()));
-      } // else the next session shows it
-      var _ = giveUpIfLate();
-      return true;
-    } finally {
-      lock.unlock();
+  private synchronized boolean takeApart(ClientSession ended, boolean first) {
+    session = null;
+    admit();
+    List<NbdRequest> left = ended.orphans();
+    boolean ofUse = first || ended.answeredAny() || left.isEmpty();
+    outage.sessionEnded(ofUse, left, ended.reason());
+    if (ofUse) {
+      outage.extend(ended.timeLeft());
     }
+    boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
+    // our own servers end what they had before they take the next session
+    doubt.sessionEnded(
+        cutOff && storage.isEmpty() && left.stream().anyMatch(NbdRequest::mayChange));
+    parked.addFirst(left);
+    if (closing) {
+      parked.fail(CLOSED);
+      return false;
+    }
+    log(Level.WARNING, "connection lost, requests under way: " + left.size());
+    if (storage.isEmpty() && setup.config().node().isPresent()) {
+      lost(SHARED_LOSS.by(ended.reason()));
+    } else if (storage.isEmpty() && unflushed.exist()) {
+      lost(LOSS.by(ended.reason()));
+    } // else the next session shows it
+    var _ = giveUpIfLate();
+    return true;
   }
 
   /** Finds the server again; null if the device was closed instead. */
   private ClientSession reconnect(Backoff backoff) {
     while (pause(backoff.pauseNanos())) {
-      Deadline full = Deadline.in(setup.config().connectTimeout(), env.ticker());
+      Deadline full = setup.connectDeadline();
       Deadline deadline = full.orEarlier(retryDeadline(full));
       try {
         disk.look(deadline);
@@ -516,8 +432,7 @@ final class ServerLink {
     long until = env.ticker().read() + nanos;
     while (true) {
       parked.tellOfFailures();
-      lock.lock();
-      try {
+      synchronized (this) {
         if (closing) {
           return false;
         }
@@ -533,26 +448,21 @@ final class ServerLink {
         if (outage.verdict() == null) {
           left = Math.min(left, outage.deadline().atNanos() - now);
         }
-        var _ = changed.awaitNanos(left);
-      } catch (InterruptedException e) {
-        // this thread belongs to the link, which has another way to end it
-      } finally {
-        lock.unlock();
+        try {
+          TimeUnit.NANOSECONDS.timedWait(this, left);
+        } catch (InterruptedException e) {
+          // this thread belongs to the link, which has another way to end it
+        }
       }
     }
   }
 
   /** When the requests that wait now must fail; without limit once they do so at once. */
-  private Deadline retryDeadline(Deadline withoutLimit) {
-    lock.lock();
-    try {
-      return outage.verdict() != null ? withoutLimit : outage.deadline();
-    } finally {
-      lock.unlock();
-    }
+  private synchronized Deadline retryDeadline(Deadline withoutLimit) {
+    return outage.verdict() != null ? withoutLimit : outage.deadline();
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void connectingIsOver() {
     connecting = null;
     // an interrupt that came too late must not hit what comes next
@@ -560,8 +470,7 @@ final class ServerLink {
   }
 
   private void attemptFailed(IOException e, boolean hadFullTime) {
-    lock.lock();
-    try {
+    synchronized (this) {
       connectingIsOver();
       boolean news = outage.attemptFailed(e, hadFullTime);
       log(news ? Level.INFO : Level.DEBUG, "cannot connect again yet");
@@ -570,8 +479,6 @@ final class ServerLink {
         parked.fail(outage.verdict());
       }
       var _ = giveUpIfLate();
-    } finally {
-      lock.unlock();
     }
     parked.tellOfFailures();
   }
@@ -580,8 +487,7 @@ final class ServerLink {
   private boolean install(ClientSession next) {
     List<NbdRequest> waiting;
     boolean unwanted;
-    lock.lock();
-    try {
+    synchronized (this) {
       connectingIsOver();
       setup.owed().paid(next.refused());
       if (setup.owed().any() && !closing) {
@@ -602,8 +508,6 @@ final class ServerLink {
       doubt.connected();
       reconnects++;
       unwanted = closing;
-    } finally {
-      lock.unlock();
     }
     parked.tellOfFailures();
     LOG.log(Level.INFO, () -> name + ": connected again");
@@ -615,7 +519,7 @@ final class ServerLink {
   }
 
   /** Returns whether requests have been given up just now. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean giveUpIfLate() {
     boolean late = outage.givesUp();
     if (late) {
@@ -625,19 +529,19 @@ final class ServerLink {
     return late;
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void lost(Failure why) {
     loss = why;
     parked.fail(why);
   }
 
   /** Lets requests in if there is a session and nothing stands against it. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void admit() {
     open = closing || loss != null ? null : session;
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void log(Level level, String what) {
     LOG.log(level, "{0}: {1}: {2}", name, what, outage.words());
   }

@@ -14,8 +14,6 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -32,28 +30,26 @@ final class AttachedClient {
   private static final long ASK_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final AttachLock shared;
-  private final ReentrantLock lock = new ReentrantLock();
-  private final Condition changed = lock.newCondition();
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private DiskClient.@Nullable Attached present;
 
   /** Whether a thread is about to take the shared lock. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean taking;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private final Set<Session> sessions = new HashSet<>();
 
   /** Whether a session has said that the client does not come back. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean detached;
 
   /** Used by the thread that is {@link #taking}. */
   private final KeptPlace place = new KeptPlace();
 
   /** Threads in {@link #endSilent}. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private int asking;
 
   AttachedClient(AttachLock shared) {
@@ -69,17 +65,16 @@ final class AttachedClient {
   @Nullable String admit(Session session, DiskClient.Attached client, long nanos, Env env)
       throws InterruptedException {
     long until = env.ticker().read() + nanos;
-    lock.lock();
-    try {
-      if (isThere(other -> !other.isSameAs(client))) {
+    synchronized (this) {
+      if (isHeldAgainst(client)) {
         env.ioWhenPossible(() -> endSilent(env.ticker()));
       }
-      while (taking || isThere(other -> !other.isSameAs(client))) {
+      while (taking || isHeldAgainst(client)) {
         long left = until - env.ticker().read();
         if (left <= 0) {
           return taking ? "another client is just being let in" : present + " has it attached";
         }
-        var _ = changed.awaitNanos(left);
+        TimeUnit.NANOSECONDS.timedWait(this, left);
       }
       if (present != null) {
         sessions.add(session);
@@ -87,8 +82,6 @@ final class AttachedClient {
         return null;
       }
       taking = true;
-    } finally {
-      lock.unlock();
     }
     Optional<String> obstacle = Optional.of("it could not be asked who has it attached");
     try {
@@ -101,17 +94,14 @@ final class AttachedClient {
               claim -> place.obstacle(claim, env),
               () -> endSilent(env.ticker()));
     } finally {
-      lock.lock();
-      try {
+      synchronized (this) {
         taking = false;
         if (obstacle.isEmpty()) {
           present = client;
           sessions.add(session);
           detached = false;
         }
-        changed.signalAll();
-      } finally {
-        lock.unlock();
+        notifyAll();
       }
     }
     return obstacle.orElse(null);
@@ -121,81 +111,57 @@ final class AttachedClient {
    * The client's name, also between two connections; empty if the last one has detached the array.
    */
   Optional<String> name() throws IOException {
-    lock.lock();
-    try {
+    synchronized (this) {
       if (present != null) {
         return Optional.of(present.name());
       }
-    } finally {
-      lock.unlock();
     }
     AttachLock.Claim last = shared.last();
     return last.stands() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
   /** The host that is connected. If it is dead, its sessions are ended some seconds after this. */
-  Optional<String> connected(Env env) {
-    lock.lock();
-    try {
-      if (present == null) {
-        return Optional.empty();
-      }
-      env.ioWhenPossible(() -> endSilent(env.ticker()));
-      return Optional.of(present.name());
-    } finally {
-      lock.unlock();
+  synchronized Optional<String> connected(Env env) {
+    if (present == null) {
+      return Optional.empty();
     }
+    env.ioWhenPossible(() -> endSilent(env.ticker()));
+    return Optional.of(present.name());
   }
 
-  private interface Question {
-    boolean about(DiskClient.Attached client);
-  }
-
-  @GuardedBy("lock")
-  private boolean isThere(Question question) {
-    return present != null && question.about(present);
+  @GuardedBy("this")
+  private boolean isHeldAgainst(DiskClient.Attached client) {
+    return present != null && !present.isSameAs(client);
   }
 
   /** The session has no thread any more. */
-  void ended(Session session) {
-    lock.lock();
-    try {
-      if (sessions.remove(session)) {
-        detached |= session.hasDetached();
-        if (sessions.isEmpty()) {
-          present = null;
-          shared.release(detached);
-          changed.signalAll();
-        }
+  synchronized void ended(Session session) {
+    if (sessions.remove(session)) {
+      detached |= session.hasDetached();
+      if (sessions.isEmpty()) {
+        present = null;
+        shared.release(detached);
+        notifyAll();
       }
-    } finally {
-      lock.unlock();
     }
   }
 
   /** Somebody waits: ends sessions whose host has died, which would be seen late else. */
-  private void endSilent(Ticker ticker) {
-    lock.lock();
+  private synchronized void endSilent(Ticker ticker) {
+    asking++;
     try {
-      asking++;
-      try {
-        askForLife(ticker);
-      } finally {
-        asking--;
-        if (asking == 0) { // else somebody still waits for the answers
-          for (Session session : sessions) {
-            session.line().probe(false);
-          }
-        }
-      }
+      askForLife(ticker);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      lock.unlock();
+      asking--;
+      if (asking == 0) { // else somebody still waits for the answers
+        sessions.forEach(session -> session.line().probe(false));
+      }
     }
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void askForLife(Ticker ticker) throws InterruptedException {
     long until = ticker.read() + ASK_NANOS;
     Set<Line> probed = new HashSet<>();
@@ -209,7 +175,7 @@ final class AttachedClient {
           session.cut("closed, its host does not answer", Level.WARNING);
         }
       }
-      var _ = changed.awaitNanos(LOOK_AGAIN_NANOS);
+      TimeUnit.NANOSECONDS.timedWait(this, LOOK_AGAIN_NANOS);
     }
   }
 }

@@ -5,6 +5,7 @@ import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.server.Negotiated.Headers;
 import io.mirrorctl.nbd.server.OptionData.Malformed;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.ProtocolViolation;

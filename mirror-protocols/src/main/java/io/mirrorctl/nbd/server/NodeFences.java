@@ -21,7 +21,6 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
@@ -56,16 +55,11 @@ public final class NodeFences {
   private final Ticker ticker;
   private final Duration limit;
 
-  /** Guards the next two; held for a few instructions. */
-  private final ReentrantLock lock = new ReentrantLock();
-
-  private final Condition someEnded = lock.newCondition();
-
   /** The highest incarnation of each node that is refused. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private final SortedMap<Node, Long> fenced;
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private final DiskUsers<Session> users = new DiskUsers<>();
 
   /** Guards the file. What is written was taken under it, so it never goes back. */
@@ -130,21 +124,18 @@ public final class NodeFences {
    * @throws IOException if what it changes cannot be kept, or not yet be relied on
    */
   void identify(NodeIdentity who) throws RefusedException, IOException, InterruptedException {
-    lock.lock();
-    try {
+    synchronized (this) {
       checkNotFenced(who);
       checkRoom(who);
       if (stranger(who).isPresent()) {
         return;
       }
-    } finally {
-      lock.unlock();
     }
     refuseEarlierLives(who);
   }
 
   /** A client that writes and is not a node of any cluster. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private Optional<DiskUsers.Present<Session>> stranger(NodeIdentity who) {
     return users.inTheWayOf(new DiskClient.Member(who)).stream()
         .filter(other -> !(other.client() instanceof DiskClient.Member))
@@ -178,8 +169,7 @@ public final class NodeFences {
         throw new RefusedException("%s cannot fence itself".formatted(asker));
       }
     }
-    lock.lock();
-    try {
+    synchronized (this) {
       checkNotFenced(asker);
       Optional<DiskUsers.Present<Session>> stranger = stranger(asker);
       if (stranger.isPresent()) {
@@ -188,8 +178,6 @@ public final class NodeFences {
       for (NodeIdentity victim : victims) {
         checkRoom(victim);
       }
-    } finally {
-      lock.unlock();
     }
     refuseUpTo(victims, "fenced by " + asker);
     if (victims.size() == 1) { // else a node has come, and reports all that are gone
@@ -200,8 +188,7 @@ public final class NodeFences {
   private void refuseUpTo(List<NodeIdentity> last, String why)
       throws IOException, InterruptedException {
     Map<Session, NodeIdentity> victims = new HashMap<>();
-    lock.lock();
-    try {
+    synchronized (this) {
       for (NodeIdentity each : last) {
         long _ = fenced.merge(node(each), each.incarnation(), Math::max);
       }
@@ -211,8 +198,6 @@ public final class NodeFences {
           victims.put(user.connection(), node);
         }
       }
-    } finally {
-      lock.unlock();
     }
     victims.keySet().forEach(session -> session.cut("closed, " + why, Level.INFO));
     keep();
@@ -230,8 +215,7 @@ public final class NodeFences {
   void cut(NodeIdentity asker, SessionId last)
       throws RefusedException, IOException, InterruptedException {
     Map<Session, NodeIdentity> victims = new HashMap<>();
-    lock.lock();
-    try {
+    synchronized (this) {
       checkNotFenced(asker);
       for (DiskUsers.Present<Session> user : users.all()) {
         if (!user.connection().isUpTo(last)) {
@@ -243,8 +227,6 @@ public final class NodeFences {
         }
         victims.put(user.connection(), node);
       }
-    } finally {
-      lock.unlock();
     }
     String why = "closed, %s reports that its client has lost it".formatted(asker);
     victims.keySet().forEach(session -> session.cut(why, Level.INFO));
@@ -265,11 +247,8 @@ public final class NodeFences {
     writing.lock();
     try {
       SortedMap<Node, Long> now;
-      lock.lock();
-      try {
+      synchronized (this) {
         now = new TreeMap<>(fenced);
-      } finally {
-        lock.unlock();
       }
       if (!now.equals(written)) {
         state.write(now);
@@ -290,7 +269,7 @@ public final class NodeFences {
     return new Node(who.cluster(), who.node());
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void checkNotFenced(NodeIdentity who) throws RefusedException {
     Long last = fenced.get(node(who));
     if (last != null && who.incarnation() <= last) {
@@ -298,7 +277,7 @@ public final class NodeFences {
     }
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private void checkRoom(NodeIdentity who) throws RefusedException {
     if (fenced.size() >= MOST_NODES && !fenced.containsKey(node(who))) {
       throw new RefusedException(
@@ -319,14 +298,11 @@ public final class NodeFences {
     if (!(client instanceof DiskClient.Unknown)) {
       return client instanceof DiskClient.Single single && !single.writes();
     }
-    lock.lock();
-    try {
+    synchronized (this) {
       if (isKeptForNodes()) {
         return true;
       }
       return !awaitWay(client, nanos, other -> isThere(other, arrival));
-    } finally {
-      lock.unlock();
     }
   }
 
@@ -339,7 +315,7 @@ public final class NodeFences {
   }
 
   /** Nodes use the disk, or have, and may come back any time. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean isKeptForNodes() {
     return users.hasNode() || (!fenced.isEmpty() && !anonymousWriters);
   }
@@ -356,15 +332,12 @@ public final class NodeFences {
   @Nullable String admit(
       Session session, DiskClient client, boolean writer, long arrival, long nanos)
       throws InterruptedException {
-    lock.lock();
-    try {
+    synchronized (this) {
       String obstacle = writer ? obstacle(client, arrival, nanos) : null;
       if (obstacle != null) {
         return obstacle;
       }
       users.add(session, client, writer);
-    } finally {
-      lock.unlock();
     }
     boolean admitted = false;
     try {
@@ -382,7 +355,7 @@ public final class NodeFences {
     }
   }
 
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private @Nullable String obstacle(DiskClient client, long arrival, long nanos)
       throws InterruptedException {
     var _ =
@@ -421,7 +394,7 @@ public final class NodeFences {
    * @param stays whether there is no use in waiting for one
    * @return whether they have gone
    */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private boolean awaitWay(
       DiskClient client, long nanos, Predicate<DiskUsers.Present<Session>> stays)
       throws InterruptedException {
@@ -444,7 +417,7 @@ public final class NodeFences {
             other.connection().cut("closed, its host does not answer", Level.WARNING);
           }
         }
-        var _ = someEnded.awaitNanos(Math.min(left, LOOK_AGAIN_NANOS));
+        TimeUnit.NANOSECONDS.timedWait(this, Math.min(left, LOOK_AGAIN_NANOS));
       }
     } finally {
       probed.forEach(line -> line.probe(false));
@@ -452,13 +425,8 @@ public final class NodeFences {
   }
 
   /** The session has no thread any more. */
-  void ended(Session session) {
-    lock.lock();
-    try {
-      users.remove(session);
-      someEnded.signalAll();
-    } finally {
-      lock.unlock();
-    }
+  synchronized void ended(Session session) {
+    users.remove(session);
+    notifyAll();
   }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.server;
 import com.google.common.primitives.ImmutableLongArray;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.server.Negotiated.Headers;
 import io.mirrorctl.net.Gathered;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.Transport;

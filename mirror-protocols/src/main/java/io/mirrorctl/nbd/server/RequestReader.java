@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.server.Negotiated.Headers;
 import io.mirrorctl.net.ByteBudget;
 import io.mirrorctl.net.Input;
 import io.mirrorctl.net.Patience;

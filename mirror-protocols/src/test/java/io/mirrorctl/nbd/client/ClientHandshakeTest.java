@@ -57,14 +57,8 @@ class ClientHandshakeTest {
     Deadline deadline = Deadline.in(Duration.ofSeconds(20), Ticker.systemTicker());
     ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
     try {
-      return ClientHandshake.negotiate(
-          socket,
-          uri,
-          NbdClientTls.DEFAULT,
-          new DiskClient.Unknown(),
-          new SessionId(new UUID(1, 2), 3),
-          Map.of(),
-          deadline);
+      return new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
+          .negotiate(new DiskClient.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
     } finally {
       socket.abort();
     }

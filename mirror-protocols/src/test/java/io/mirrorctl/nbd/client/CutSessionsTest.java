@@ -249,7 +249,8 @@ class CutSessionsTest {
   void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
     server = new FencedServer(directory, disk).start();
     NbdClientConfig config = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
-    var link = ServerLink.open(ClientSession.Setup.of(server.uri(), config, Env.system()));
+    var known = ClientSession.Setup.of(server.uri(), config, Env.system());
+    var link = ServerLink.open(known);
     try {
       server.close();
       LostSession lost = await().until(link::lostSession, Optional::isPresent).orElseThrow();
@@ -257,9 +258,9 @@ class CutSessionsTest {
       var uri = new NbdUri(false, unknown, "disk", Optional.empty());
       var setup = ClientSession.Setup.of(uri, config, Env.system());
 
-      assertThat(new LinkSessions(link, setup, node(1, 6)).abandon(lost)).isFalse();
+      assertThat(new DiskServerCalls(link, setup, node(1, 6)).abandon(lost)).isFalse();
 
-      assertThat(link.sessions().orElseThrow().abandon(lost)).isTrue();
+      assertThat(new DiskServerCalls(link, known, node(1, 6)).abandon(lost)).isTrue();
     } finally {
       link.close(0);
     }

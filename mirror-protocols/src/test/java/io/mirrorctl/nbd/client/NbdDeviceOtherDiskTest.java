@@ -256,14 +256,8 @@ class NbdDeviceOtherDiskTest {
       try {
         assertThatExceptionOfType(DeviceException.class)
             .isThrownBy(() ->
-                ClientHandshake.fence(
-                    socket,
-                    address(),
-                    NbdClientTls.DEFAULT,
-                    node(1, 6),
-                    List.of(node(2, 7)),
-                    Optional.of(new UUID(7, 8)),
-                    deadline))
+                new ClientHandshake(socket, address(), NbdClientTls.DEFAULT, deadline)
+                    .fence(node(1, 6), List.of(node(2, 7)), Optional.of(new UUID(7, 8))))
             .withMessageContaining("other storage");
       } finally {
         socket.abort();

@@ -125,14 +125,8 @@ class NbdFuzzTest {
       ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
       try {
         ServerExport export =
-            ClientHandshake.negotiate(
-                socket,
-                uri,
-                NbdClientTls.DEFAULT,
-                new DiskClient.Unknown(),
-                new SessionId(new UUID(1, 2), 3),
-                Map.of(),
-                deadline);
+            new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
+                .negotiate(new DiskClient.Unknown(), new SessionId(new UUID(1, 2), 3), Map.of());
         export.checkUsable(true);
         assertThat(export.usableBytes()).isPositive();
         assertThat(export.blockSizes().minimum()).isBetween(512, 65_536);

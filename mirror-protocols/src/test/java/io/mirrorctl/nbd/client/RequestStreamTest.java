@@ -53,7 +53,7 @@ class RequestStreamTest {
       var line = new Line(listener.accept(), Ticker.systemTicker());
       var accepting = threads.submit(() -> TlsStream.accept(line, context, engine));
       NbdUri uri = NbdUri.parse("nbds+unix:///vol?socket=" + address);
-      socket.startTls(ClientTls.engine(certificates.trusting(), uri), deadline);
+      socket.startTls(OptionChannel.engine(certificates.trusting(), uri), deadline);
       Transport server = accepting.get();
 
       var stream = new RequestStream();
