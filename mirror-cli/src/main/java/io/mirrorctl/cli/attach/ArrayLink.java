@@ -3,6 +3,7 @@ package io.mirrorctl.cli.attach;
 import com.google.common.base.Throwables;
 import com.google.common.collect.Comparators;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.cli.attach.CurrentNode.NodeConnection;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -15,8 +16,6 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.locks.Condition;
-import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
@@ -75,7 +74,8 @@ final class ArrayLink implements Closeable {
   private final String name;
   private final List<Way> ways;
   private final NodeConnection first;
-  private final UnflushedData unflushed;
+
+  private final CurrentNode current;
   private final NodeSearch search;
   private final Duration patience;
   private final Env env;
@@ -84,23 +84,12 @@ final class ArrayLink implements Closeable {
   /** How long the node may take from the next flush on. */
   private volatile Duration answering = ANSWERING;
 
-  private final ReentrantLock lock = new ReentrantLock();
-  private final Condition moved = lock.newCondition();
-
   /** That the array has had; a node that has fewer is not the next one. */
   private final AtomicLong bytes;
 
-  /** Null while no node is connected. */
-  @GuardedBy("lock")
-  private @Nullable NodeConnection current;
-
   /** The search for the next one, if it has not begun yet. */
-  @GuardedBy("lock")
+  @GuardedBy("this")
   private @Nullable Runnable toBegin;
-
-  /** Why requests fail from now on; empty if they do not. */
-  @GuardedBy("lock")
-  private String end = "";
 
   private ArrayLink(
       String name,
@@ -113,27 +102,19 @@ final class ArrayLink implements Closeable {
     this.name = name;
     this.ways = ways;
     this.first = first;
-    this.current = first;
-    this.unflushed = unflushed;
+    this.current = new CurrentNode(name, first, unflushed);
     this.bytes = new AtomicLong(first.device().sizeBytes());
-    this.search = new NodeSearch(name, ways, bytes::get, unflushed, changed, patience, env);
+    this.search =
+        new NodeSearch(name, ways, current, bytes::get, unflushed, changed, patience, env);
     this.patience = patience;
     this.env = env;
-    unflushed.writtenAgain(first, WrittenAgain.NOTHING);
+
     this.watch = env.repeat("look after " + name, LOOK, this::look);
   }
 
   private void look() {
-    NodeConnection now;
-    lock.lock();
-    try {
-      now = current;
-      if (toBegin != null) {
-        beginSearch();
-      }
-    } finally {
-      lock.unlock();
-    }
+    beginSearch();
+    NodeConnection now = current.peek();
     if (now != null && !now.device().isConnected()) {
       boolean _ = isLost(now, new DeviceException(IoFailure.GONE, "the connection is lost"));
     }
@@ -188,13 +169,7 @@ final class ArrayLink implements Closeable {
 
   /** Asks the node for it; while none is connected it stays as it is. */
   long remeasure() throws IOException {
-    NodeConnection now;
-    lock.lock();
-    try {
-      now = current;
-    } finally {
-      lock.unlock();
-    }
+    NodeConnection now = current.peek();
     return now == null ? sizeBytes() : bytes.accumulateAndGet(now.device().remeasure(), Math::max);
   }
 
@@ -209,7 +184,7 @@ final class ArrayLink implements Closeable {
     int ended = 0;
     long tried = 0; // without the time in which there is no node, or none that reaches the disks
     while (true) {
-      NodeConnection now = awaitNode();
+      NodeConnection now = current.await();
       long began = env.ticker().read();
       IOException why;
       try {
@@ -249,7 +224,7 @@ final class ArrayLink implements Closeable {
     int failures = 0;
     var pause = new GrowingPause(env);
     while (true) {
-      NodeConnection by = awaitNode();
+      NodeConnection by = current.await();
       long began = env.ticker().read();
       try {
         by.device().answerWithin(answering);
@@ -289,48 +264,27 @@ final class ArrayLink implements Closeable {
     }
   }
 
-  private NodeConnection awaitNode() throws IOException {
-    lock.lock();
-    try {
-      while (current == null && end.isEmpty()) {
-        moved.await();
-      }
-      if (!end.isEmpty()) {
-        throw new DeviceException(IoFailure.CLOSED, name + ": " + end);
-      }
-      return current;
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new InterruptedIOException(name + ": interrupted while no node was connected");
-    } finally {
-      lock.unlock();
-    }
-  }
-
   /** Whether a request has to be made again, as its node is lost; the first to see it moves on. */
   private boolean isLost(NodeConnection used, IOException e) {
     boolean over = isOver(e);
     if (over) {
-      lock.lock();
-      try {
-        if (used.equals(current)) {
-          toBegin = () -> search.run(this, used, e);
-          current = null;
-          unflushed.lost();
+      Runnable next = () -> search.run(used, e); // first, as there may be no memory for it
+      synchronized (this) {
+        if (current.lose(used)) {
+          toBegin = next;
           beginSearch();
         }
-      } finally {
-        lock.unlock();
       }
     }
     return over;
   }
 
-  @GuardedBy("lock")
-  private void beginSearch() {
+  private synchronized void beginSearch() {
     try {
-      env.ioWhenPossible(toBegin);
-      toBegin = null;
+      if (toBegin != null) {
+        env.ioWhenPossible(toBegin);
+        toBegin = null;
+      }
     } catch (RuntimeException | Error e) {
       // there may be no memory now: the next look begins it
     }
@@ -350,56 +304,11 @@ final class ArrayLink implements Closeable {
         .anyMatch(why -> why instanceof DeviceException d && d.failure() == IoFailure.TIMEOUT);
   }
 
-  // ---- for the search ----------------------------------------------------------------------
-
-  /** Lets requests go on by way of the next node, which has all; false if nobody wants that. */
-  boolean goOn(NodeConnection next, WrittenAgain again) {
-    lock.lock();
-    try {
-      if (end.isEmpty()) {
-        unflushed.writtenAgain(next, again); // may find no memory, and then the search goes on
-        current = next;
-        moved.signalAll();
-      }
-      return end.isEmpty();
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  boolean isClosed() {
-    lock.lock();
-    try {
-      return !end.isEmpty();
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  /**
-   * Requests fail from now on, also those that wait.
-   *
-   * @return what was connected
-   */
-  @Nullable NodeConnection end(String why) {
-    watch.cancel(false);
-    lock.lock();
-    try {
-      end = why;
-      NodeConnection last = current;
-      current = null;
-      unflushed.lost();
-      moved.signalAll();
-      return last;
-    } finally {
-      lock.unlock();
-    }
-  }
-
   /** Requests that wait fail. The node is notified that this host will not come back. */
   @Override
   public void close() throws IOException {
-    NodeConnection last = end("it is detached");
+    watch.cancel(false);
+    NodeConnection last = current.end("it is detached");
     if (last != null) {
       last.device().detach();
     }

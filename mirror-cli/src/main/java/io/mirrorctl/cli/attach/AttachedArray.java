@@ -34,7 +34,7 @@ import java.util.stream.Stream;
  * @param node by which it is reached; that of last time while there is none
  * @param trouble why its requests wait; empty if they do not
  */
-public record AttachedArray(
+record AttachedArray(
     String name, String process, HostDisk via, Optional<Path> device, String node, String trouble) {
   private static final Path ALL =
       Path.of(System.getenv().getOrDefault("RUNTIME_DIRECTORY", "/run/mirrorctl"))
@@ -45,7 +45,7 @@ public record AttachedArray(
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
   /** Nobody else can make block devices, and see which there are. */
-  public static void requireRoot() throws CommandException {
+  static void requireRoot() throws CommandException {
     if (!"root".equals(System.getProperty("user.name"))) {
       throw new CommandException(
           ExitCode.FAILED, "only root can attach arrays; run this as root, for instance by sudo");
@@ -63,7 +63,7 @@ public record AttachedArray(
   }
 
   /** Those of this host, by name. */
-  public static List<AttachedArray> all() throws IOException {
+  static List<AttachedArray> all() throws IOException {
     if (!Files.isDirectory(ALL)) {
       return List.of();
     }
@@ -77,7 +77,7 @@ public record AttachedArray(
   }
 
   /** The array of this name, if it is attached. */
-  public static Optional<AttachedArray> find(String name) throws IOException {
+  static Optional<AttachedArray> find(String name) throws IOException {
     Path file = directory(name).resolve(FILE);
     if (!Files.exists(file)) {
       return Optional.empty();
@@ -138,12 +138,12 @@ public record AttachedArray(
   }
 
   /** Whether it can be used. */
-  public boolean isServed() {
+  boolean isServed() {
     return server().isPresent();
   }
 
   /** Where it is mounted. */
-  public List<Path> mounts() throws IOException {
+  List<Path> mounts() throws IOException {
     return mountPoints().stream().map(MountPoint::path).toList();
   }
 
@@ -267,7 +267,7 @@ public record AttachedArray(
    * @throws CommandException if it is still attached, or not all was written; the message says
    *     which
    */
-  public void detach(boolean force, Consumer<String> notes, Env env)
+  void detach(boolean force, Consumer<String> notes, Env env)
       throws IOException, InterruptedException {
     Optional<ProcessHandle> server = server();
     if (!force) {

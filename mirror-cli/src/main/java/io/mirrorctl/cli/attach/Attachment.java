@@ -35,7 +35,7 @@ import java.util.function.Consumer;
  * Everything that was synced is on the array. The next attachment of the same name unmounts and
  * removes what is left.
  */
-public final class Attachment implements Closeable {
+final class Attachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(Attachment.class.getName());
 
   /** Begins what it says while it can reach none. */
@@ -57,7 +57,7 @@ public final class Attachment implements Closeable {
    * @param mountOptions for that, as {@code mount -o} takes them; may be empty
    * @param patient whether to wait for a node if none can be reached
    */
-  public record Request(
+  record Request(
       String array,
       List<NbdUri> nodes,
       NbdClientTls tls,
@@ -102,8 +102,7 @@ public final class Attachment implements Closeable {
    *     be closed, also from other threads, which waits until this has ended
    * @throws CommandException if this host has it attached already, or another one has
    */
-  public static Attachment start(Request request, Consumer<Attachment> begun, Env env)
-      throws IOException {
+  static Attachment start(Request request, Consumer<Attachment> begun, Env env) throws IOException {
     String name = request.array();
     Path _ = makeDirectory(name);
     LockFile lock = AttachedArray.lock(name).orElseThrow(() -> attachedAlready(name, SEE_LIST));
@@ -146,7 +145,7 @@ public final class Attachment implements Closeable {
    * @param at where it is to be mounted, if it is
    * @throws CommandException if it is attached already, with the command that mounts it there
    */
-  public static void checkFree(String name, Optional<Path> at) throws IOException {
+  static void checkFree(String name, Optional<Path> at) throws IOException {
     Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
     if (found.isPresent()) {
       AttachedArray attached = found.get();
@@ -166,7 +165,7 @@ public final class Attachment implements Closeable {
 
   private SteadyDevice connect() throws IOException {
     var self = new AttachLock.Client(identity(), hostName());
-    var array = new SameArray();
+    var array = new NodeWay.SameArray();
     List<ArrayLink.Way> ways =
         request.nodes().stream()
             .<ArrayLink.Way>map(uri -> new NodeWay(uri, request.tls(), self, array, env))
@@ -367,7 +366,7 @@ public final class Attachment implements Closeable {
   }
 
   /** Says that the device is there, for the user or program that started this process. */
-  public String readyLine() {
+  String readyLine() {
     return "ready name=%s device=%s%s"
         .formatted(
             request.array(),
@@ -393,7 +392,7 @@ public final class Attachment implements Closeable {
   }
 
   /** Whether nothing is left to be closed, as after a start that failed. */
-  public boolean isClosed() {
+  boolean isClosed() {
     life.lock(); // it may be in the middle of that
     try {
       return closed;

@@ -22,7 +22,7 @@ import java.util.function.Consumer;
  * {@code mirrorctl attach --foreground} in the background, from the Java and classes of this
  * process.
  */
-public final class AttachmentProcess {
+final class AttachmentProcess {
   private static final String SAID = "mirrorctl: ";
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
@@ -34,7 +34,7 @@ public final class AttachmentProcess {
    * @param notes gets what it waits for, if it does
    * @throws CommandException with what it says if it fails
    */
-  public static void start(Attachment.Request request, Consumer<String> notes)
+  static void start(Attachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
     String name = request.array();
     Path directory = Attachment.makeDirectory(name);

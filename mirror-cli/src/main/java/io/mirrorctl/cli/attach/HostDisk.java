@@ -24,7 +24,7 @@ import java.util.stream.Stream;
  * What makes a block device of this host from an array that this process reaches. Another process
  * can undo what one that died has left.
  */
-public enum HostDisk {
+enum HostDisk {
   /** The kernel's own client. */
   NBD {
     @Override
@@ -285,7 +285,7 @@ public enum HostDisk {
   }
 
   /** The first that this host can do. */
-  public static HostDisk best() throws CommandException {
+  static HostDisk best() throws CommandException {
     for (HostDisk way : values()) {
       if (way.isPossible()) {
         return way;
@@ -298,7 +298,7 @@ public enum HostDisk {
   }
 
   /** This one, if the host can do it. */
-  public HostDisk checked() throws CommandException {
+  HostDisk checked() throws CommandException {
     if (!isPossible()) {
       throw new CommandException(
           ExitCode.FAILED,

@@ -20,7 +20,7 @@ import java.util.List;
  * those that it serves itself. Threads and processes are born as what starts them is, and stay so
  * over {@code exec}. It takes {@code CAP_SYS_RESOURCE}; without, all stays as it is.
  */
-public final class IoFlusher {
+final class IoFlusher {
   private static final System.Logger LOG = System.getLogger(IoFlusher.class.getName());
   private static final int PR_SET_IO_FLUSHER = 57;
   private static final int PR_GET_IO_FLUSHER = 58;
@@ -41,7 +41,7 @@ public final class IoFlusher {
    * Makes all threads of this process ones. Those of Java itself have begun already, so the process
    * begins anew, by the same command line. Does nothing if that was done before, or is refused.
    */
-  public static void becomeAsProcess() {
+  static void becomeAsProcess() {
     if (!isOne() && become()) {
       try {
         beginAnew();

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.cli.attach.CurrentNode.NodeConnection;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -28,6 +29,7 @@ final class NodeSearch {
 
   private final String name;
   private final List<ArrayLink.Way> ways;
+  private final CurrentNode current;
   private final LongSupplier bytes;
   private final UnflushedData unflushed;
   private final Consumer<ArrayLink.State> changed;
@@ -42,6 +44,7 @@ final class NodeSearch {
   NodeSearch(
       String name,
       List<ArrayLink.Way> ways,
+      CurrentNode current,
       LongSupplier bytes,
       UnflushedData unflushed,
       Consumer<ArrayLink.State> changed,
@@ -49,6 +52,7 @@ final class NodeSearch {
       Env env) {
     this.name = name;
     this.ways = ways;
+    this.current = current;
     this.bytes = bytes;
     this.unflushed = unflushed;
     this.changed = changed;
@@ -60,24 +64,23 @@ final class NodeSearch {
    * Returns when a node was found, or the link has ended, as it does if this host is not let in any
    * more.
    *
-   * @param link goes on by that node
    * @param from the lost one
    */
-  void run(ArrayLink link, NodeConnection from, IOException why) {
+  void run(NodeConnection from, IOException why) {
     var pause = new GrowingPause(env);
     boolean over = false;
     do {
       try {
         pause.take(); // none at first
-        search(link, from, why);
+        search(from, why);
         over = true;
       } catch (InterruptedException | RuntimeException | Error e) {
         // there may be no memory to log something; requests wait, so it begins again
       }
-    } while (!over && !link.isClosed());
+    } while (!over && !current.hasEnded());
   }
 
-  private void search(ArrayLink link, NodeConnection from, IOException why) {
+  private void search(NodeConnection from, IOException why) {
     String trouble = String.valueOf(why.getMessage());
     LOG.log(Level.WARNING, "{0}: {1} is lost: {2}", name, ways.get(from.way()), trouble);
     tell(from.way(), trouble);
@@ -85,13 +88,13 @@ final class NodeSearch {
     Set<String> logged = new HashSet<>(Set.of(trouble)); // it must not grow while nodes are away
     var pause = new GrowingPause(env);
     OptionalLong refusedSince = OptionalLong.empty();
-    for (int way = from.way() + 1; !link.isClosed(); way++) {
+    for (int way = from.way() + 1; !current.hasEnded(); way++) {
       ArrayLink.Way next = ways.get(way % ways.size());
       long time = env.ticker().read();
       boolean patient = time - refusedSince.orElse(time) < patience.toNanos();
       try {
         VolatileDevice device = next.connect(true);
-        if (isTaken(link, new NodeConnection(device, way % ways.size()), patient)) {
+        if (isTaken(new NodeConnection(device, way % ways.size()), patient)) {
           return;
         }
       } catch (IOException | RuntimeException | OutOfMemoryError e) { // no thread, say
@@ -105,7 +108,7 @@ final class NodeSearch {
         }
         if (trouble.contains(AttachLock.FOR_GOOD)) {
           LOG.log(Level.ERROR, "{0}: requests fail from now on: {1}", name, trouble);
-          NodeConnection _ = link.end(trouble);
+          NodeConnection _ = current.end(trouble);
           return;
         }
         if (logged.add(trouble)) {
@@ -135,7 +138,7 @@ final class NodeSearch {
    * @param patient whether to go on only when the array has taken all of that which it had not
    *     refused before; else each flush tries again, and fails while any is refused
    */
-  private boolean isTaken(ArrayLink link, NodeConnection next, boolean patient) throws IOException {
+  private boolean isTaken(NodeConnection next, boolean patient) throws IOException {
     boolean taken = false;
     WrittenAgain again;
     try {
@@ -145,7 +148,7 @@ final class NodeSearch {
       if (patient && again.isWorse()) {
         throw new RefusedException(again.refusal());
       }
-      taken = link.goOn(next, again);
+      taken = current.goOn(next, again);
     } finally {
       if (!taken) {
         closeQuietly(next.device());
@@ -183,7 +186,7 @@ final class NodeSearch {
     }
   }
 
-  /** Only the size is compared: {@link SameArray} knows whether it is the same array. */
+  /** Only the size is compared: {@link NodeWay.SameArray} knows whether it is the same array. */
   private void checkSame(BlockDevice device) throws DeviceException {
     long before = bytes.getAsLong();
     if (device.sizeBytes() < before) {

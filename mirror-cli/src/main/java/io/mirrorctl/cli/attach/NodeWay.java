@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
@@ -10,6 +11,10 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
 
 /** The array by the NBD server of a node. */
 final class NodeWay implements ArrayLink.Way {
@@ -52,5 +57,37 @@ final class NodeWay implements ArrayLink.Way {
   @Override
   public String toString() {
     return uri.address().toString();
+  }
+
+  /**
+   * The array that a host has attached, by the UUID that nodes name: another array may have got its
+   * name since. Nodes of earlier releases name none, and are believed.
+   *
+   * <p>Threading: any thread.
+   */
+  static final class SameArray {
+    private static final Pattern UUID = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
+
+    private final AtomicReference<@Nullable String> known = new AtomicReference<>();
+
+    /**
+     * Looks at what a node says of the array, each time it is reached.
+     *
+     * @throws DeviceException if it is another one than the first time
+     */
+    void check(String description) throws DeviceException {
+      Matcher found = UUID.matcher(description);
+      if (!found.find()) {
+        return;
+      }
+      String now = found.group(1);
+      known.compareAndSet(null, now);
+      if (!now.equals(known.get())) {
+        throw new DeviceException(
+            IoFailure.GONE,
+            "another array has the name there now, with UUID %s, not %s; bring that one back, or detach this one and attach the other"
+                .formatted(now, known.get()));
+      }
+    }
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.cli.attach.CurrentNode.NodeConnection;
 import io.mirrorctl.core.block.DeviceException;
 import java.io.IOException;
 import java.nio.ByteBuffer;

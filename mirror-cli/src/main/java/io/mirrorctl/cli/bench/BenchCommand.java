@@ -2,6 +2,7 @@ package io.mirrorctl.cli.bench;
 
 import com.google.common.io.MoreFiles;
 import com.google.common.io.RecursiveDeleteOption;
+import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
@@ -55,10 +56,7 @@ public final class BenchCommand extends Subcommand {
     }
     Duration turn = time("--time", time);
     Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
-    // a signal ends this process, and leaves nobody else to do it
-    Runtime.getRuntime()
-        .addShutdownHook(new Thread(() -> removeLeftover(files), "mirror-bench-cleaner"));
-    try {
+    try (var _ = new ShutdownHook("mirror-bench-cleaner", () -> removeLeftover(files))) {
       long bytes = size.bytes() / LEAST.bytes() * LEAST.bytes();
       List<Bench.Result> results = new Bench(Env.system()).run(files, bytes, turn);
       console.print(

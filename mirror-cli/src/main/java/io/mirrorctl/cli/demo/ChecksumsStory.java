@@ -3,16 +3,15 @@ package io.mirrorctl.cli.demo;
 import static io.mirrorctl.cli.demo.DemoScenes.ARRAY;
 import static io.mirrorctl.cli.demo.DemoScenes.require;
 
+import io.mirrorctl.cli.demo.DemoScenes.DemoNode;
+import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.cli.soak.TwoDisks;
-import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
-import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -21,20 +20,25 @@ import java.util.stream.LongStream;
 /** Bytes of one disk change; the client reads the right ones, and the disk is mended. */
 record ChecksumsStory(DemoInput input, DemoScenes scenes) {
 
-  Demo.ChecksumsOutcome tell() throws IOException, InterruptedException {
+  Report tell() throws IOException, InterruptedException {
     long chunks = Math.ceilDiv(input.bytes(), TwoDisks.CHUNK_BYTES);
     DemoNode node = start(chunks * TwoDisks.CHUNK_BYTES);
     String sha256 = input.sha256(input.bytes());
     long byReads;
-    NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-    try (var mirror = NbdDevice.connect(NbdUri.parse(node.uri(ARRAY)), config, scenes.env())) {
+    try (NbdDevice mirror = scenes.connect(node)) {
       write(mirror, sha256);
       spoil(chunks);
       byReads = read(node, mirror, sha256, chunks);
     }
     long byCheck = mend(node, chunks, byReads);
     scenes.end();
-    return new Demo.ChecksumsOutcome(input.bytes(), sha256, chunks, byReads, byCheck);
+    return Report.builder()
+        .data("bytes", input.bytes())
+        .data("sha256", sha256)
+        .data("changedBlocks", chunks)
+        .data("mendedByReads", byReads)
+        .data("mendedByCheck", byCheck)
+        .build();
   }
 
   private DemoNode start(long bytes) throws IOException, InterruptedException {
@@ -46,7 +50,10 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     scenes.step(
         "Two files play the disks: %s and %s. A mirror of %s with checksums is made of them, and"
             + " node n1 (process %d) has it in use.",
-        disks.files().getFirst(), disks.files().getLast(), ByteSize.text(bytes), node.pid());
+        disks.files().getFirst(),
+        disks.files().getLast(),
+        ByteSize.text(bytes),
+        node.process().pid());
     return node;
   }
 

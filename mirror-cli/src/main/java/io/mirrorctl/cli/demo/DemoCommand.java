@@ -1,18 +1,11 @@
 package io.mirrorctl.cli.demo;
 
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.command.base.SyncProgress;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Paragraph;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.PlainText;
-import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
-import java.io.PrintWriter;
 import java.nio.file.Path;
 import java.util.Optional;
 import picocli.CommandLine.Command;
@@ -79,16 +72,16 @@ public final class DemoCommand extends Subcommand {
     }
     logErrorsOnly(); // that a killed node is gone is no news here
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
-    var wish =
-        new Demo.Wish(
-            file.toAbsolutePath().normalize(),
-            size.bytes(),
-            keep.map(path -> path.toAbsolutePath().normalize()));
-    var demo = new Demo(new Screen(console), Env.system());
-    Report report =
-        checksums
-            ? report(demo.runChecksums(wish))
-            : ha ? report(demo.runHeads(wish)) : report(demo.run(wish));
+    Report report;
+    try (DemoInput text = DemoInput.open(file.toAbsolutePath().normalize(), size.bytes())) {
+      var demo = new Demo(text, keep.map(path -> path.toAbsolutePath().normalize()), console);
+      report =
+          checksums
+              ? demo.run(1, scenes -> new ChecksumsStory(text, scenes).tell())
+              : ha
+                  ? demo.run(2, scenes -> new HeadsStory(text, scenes).tell())
+                  : demo.run(2, scenes -> new DemoStory(text, scenes).tell());
+    }
     if (console.isForPeople()) {
       console.out().print(checksums ? NEXT.replace("create vol", "create --checksums vol") : NEXT);
       console.out().flush();
@@ -96,56 +89,5 @@ public final class DemoCommand extends Subcommand {
       console.print(report);
     }
     return ExitCode.DONE;
-  }
-
-  private static Report report(Demo.Outcome outcome) {
-    return Report.builder()
-        .data("bytes", outcome.bytes())
-        .data("sha256", outcome.sha256())
-        .data("acknowledgedBytes", outcome.acknowledgedBytes())
-        .data("unansweredBytes", outcome.unansweredBytes())
-        .data("takeoverMillis", outcome.takeoverMillis())
-        .data("recoveryMillis", outcome.recoveryMillis())
-        .data("chunks", outcome.chunks())
-        .data("dirtyChunks", outcome.dirtyChunks())
-        .data("differingChunks", outcome.differingChunks())
-        .build();
-  }
-
-  private static Report report(Demo.HeadsOutcome outcome) {
-    return Report.builder()
-        .data("bytes", outcome.bytes())
-        .data("sha256", outcome.sha256())
-        .data("acknowledgedBytes", outcome.acknowledgedBytes())
-        .data("unansweredBytes", outcome.unansweredBytes())
-        .data("longestWriteMillis", outcome.longestWriteMillis())
-        .data("takeoverMillis", outcome.takeoverMillis())
-        .build();
-  }
-
-  private static Report report(Demo.ChecksumsOutcome outcome) {
-    return Report.builder()
-        .data("bytes", outcome.bytes())
-        .data("sha256", outcome.sha256())
-        .data("changedBlocks", outcome.changedBlocks())
-        .data("mendedByReads", outcome.mendedByReads())
-        .data("mendedByCheck", outcome.mendedByCheck())
-        .build();
-  }
-
-  /** The story goes to standard output for people, else to standard error. */
-  private record Screen(Console console) implements Demo.Teller {
-    @Override
-    public void tell(String line) {
-      PrintWriter to = console.isForPeople() ? console.out() : console.err();
-      to.println(Paragraph.of(PlainText.of(line)));
-      to.flush();
-    }
-
-    @Override
-    public <T> T showing(NodeClient node, NodeRequest<T> request)
-        throws IOException, InterruptedException {
-      return SyncProgress.follow(console.progress(Env.system()).atOnce(), node, request);
-    }
   }
 }

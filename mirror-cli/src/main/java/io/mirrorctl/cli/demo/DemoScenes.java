@@ -1,20 +1,34 @@
 package io.mirrorctl.cli.demo;
 
+import com.google.common.collect.Iterables;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.cli.command.base.SyncProgress;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Paragraph;
+import io.mirrorctl.cli.soak.TrialServers;
 import io.mirrorctl.cli.soak.TwoDisks;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
+import java.io.PrintWriter;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
@@ -23,23 +37,35 @@ import java.util.concurrent.FutureTask;
 final class DemoScenes {
   static final List<String> NODES = List.of("n1", "n2");
   static final String ARRAY = "demo";
+  private static final String CLUSTER = "demo";
+  private static final Duration LONGEST_END = Duration.ofMinutes(5);
   private static final long MIB = 1 << 20;
   private static final Duration LOOK_AGAIN = Duration.ofMillis(50);
   private static final long LONGEST_TAKEOVER_MILLIS = 60_000;
 
   private final TwoDisks disks;
-  private final DemoCluster cluster;
-  private final Demo.Teller teller;
+  private final TrialServers servers;
+  private final Path logs;
+  private final Console console;
   private final Env env;
   private final List<DemoNode> nodes = new ArrayList<>();
   private final long began;
   private volatile FutureTask<Long> takeover; // null before the kill
   private int steps;
 
-  DemoScenes(TwoDisks disks, DemoCluster cluster, Demo.Teller teller, Env env) {
+  /**
+   * @param nbd the socket at which it offers the mirror
+   */
+  record DemoNode(String name, ServerProcess process, NodeClient client, Path nbd) {}
+
+  /**
+   * @param logs directory for what the nodes say
+   */
+  DemoScenes(TwoDisks disks, TrialServers servers, Path logs, Console console, Env env) {
     this.disks = disks;
-    this.cluster = cluster;
-    this.teller = teller;
+    this.servers = servers;
+    this.logs = logs;
+    this.console = console;
     this.env = env;
     this.began = env.millis();
   }
@@ -63,7 +89,7 @@ final class DemoScenes {
   /** Makes a mirror with room for twice so many bytes: half of it stays untouched. */
   void createDisks(long bytes) throws IOException {
     long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
-    disks.create(ARRAY, DemoCluster.NAME, arrayBytes, env);
+    disks.create(ARRAY, CLUSTER, arrayBytes, env);
     step(
         "Two files play the disks that both nodes reach: %s and %s. A mirror of %s is made of"
             + " them.",
@@ -82,35 +108,52 @@ final class DemoScenes {
    * @param coherent whether they order what clients of different nodes write
    */
   void startNodes(Options options, boolean coherent) throws IOException, InterruptedException {
-    String zookeeper = cluster.startZooKeeper();
+    String zookeeper = servers.startZooKeeper();
     for (String name : NODES) {
-      nodes.add(cluster.spawn(name, options.of(name)));
+      start(name, Iterables.concat(servers.joining(CLUSTER), options.of(name)));
     }
-    List<String> paths = disks.files().stream().map(Path::toString).toList();
-    for (DemoNode node : nodes) {
-      node.awaitReady(env);
-      node.client().ask(new NodeRequest.Assemble(ARRAY, paths, false, false, false, coherent));
-    }
+    assemble(coherent);
     step(
         "Nodes n1 (process %d) and n2 (process %d) have it in use at the same time, as two hosts"
             + " would; they meet in a ZooKeeper, here one inside this process, at %s.",
-        nodes.getFirst().pid(), nodes.getLast().pid(), zookeeper);
+        nodes.getFirst().process().pid(), nodes.getLast().process().pid(), zookeeper);
   }
 
   /** Starts one node without a cluster, which takes the mirror into use. */
   DemoNode startAlone() throws IOException, InterruptedException {
-    DemoNode node = cluster.spawnAlone(NODES.getFirst(), List.of());
-    nodes.add(node);
-    node.awaitReady(env);
+    start(NODES.getFirst(), List.of());
+    assemble(false);
+    return first();
+  }
+
+  private void start(String name, Iterable<String> options) throws IOException {
+    ServerProcess process = servers.startNode(name, options, log(logs, name));
+    nodes.add(
+        new DemoNode(name, process, new NodeClient(servers.control(name)), servers.nbd(name)));
+  }
+
+  static Path log(Path directory, String node) {
+    return directory.resolve(node + ".log");
+  }
+
+  private void assemble(boolean coherent) throws IOException, InterruptedException {
     List<String> paths = disks.files().stream().map(Path::toString).toList();
-    node.client().ask(new NodeRequest.Assemble(ARRAY, paths, false, false, false, false));
-    return node;
+    for (DemoNode node : nodes) {
+      node.process().awaitReady(env);
+      node.client().ask(new NodeRequest.Assemble(ARRAY, paths, false, false, false, coherent));
+    }
+  }
+
+  /** The mirror through a node; requests that the node does not serve fail. */
+  NbdDevice connect(DemoNode node) throws IOException {
+    var uri = new NbdUri(false, new Endpoint.Unix(node.nbd()), ARRAY, Optional.empty());
+    return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO), env);
   }
 
   /** SIGKILL for the first node; the takeover is timed from now on, whatever else happens. */
   void killFirst() {
     long killed = env.millis();
-    first().kill();
+    first().process().kill();
     takeover = new FutureTask<>(() -> timeTakeover(killed));
     Thread.ofVirtual().start(takeover);
   }
@@ -140,7 +183,7 @@ final class DemoScenes {
     step(
         "n2 has taken over what n1 left, %s after the kill: not before it was sure, by n1's lease,"
             + " that n1 writes no more (a session is %d s here).",
-        seconds(took), DemoCluster.SESSION.toSeconds());
+        seconds(took), TrialServers.SESSION.toSeconds());
     return took;
   }
 
@@ -154,7 +197,8 @@ final class DemoScenes {
   void awaitEqualDisks() throws IOException, InterruptedException {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
-    ArrayDetail array = teller.showing(second().client(), wait);
+    ArrayDetail array =
+        SyncProgress.follow(console.progress(env).atOnce(), second().client(), wait);
     require(
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
         "after the recovery the members are %s",
@@ -165,7 +209,7 @@ final class DemoScenes {
 
   /** Stops the last node, looks at what is left, and ends the story. */
   void end() throws IOException, InterruptedException {
-    int status = second().terminate();
+    int status = second().process().terminate(LONGEST_END).orElse(-1);
     require(status == 0, "node %s ended with status %d", second().name(), status);
     TwoDisks.Traces traces = disks.inspect();
     require(traces.differing().isEmpty(), "the disks differ in chunks %s", traces.differing());
@@ -173,7 +217,7 @@ final class DemoScenes {
     step(
         "%s is stopped and the disks are compared byte by byte: equal, and their bitmaps clean.",
         second().name());
-    teller.tell("All of it held. It took %s.".formatted(seconds(env.millis() - began)));
+    tell(console, "All of it held. It took %s.".formatted(seconds(env.millis() - began)));
   }
 
   static String seconds(long millis) {
@@ -184,7 +228,14 @@ final class DemoScenes {
   @FormatMethod
   void step(@FormatString String text, Object... arguments) {
     steps++;
-    teller.tell("%2d. ".formatted(steps) + text.formatted(arguments));
+    tell(console, "%2d. ".formatted(steps) + text.formatted(arguments));
+  }
+
+  /** The story goes to standard output for people, else to standard error. */
+  static void tell(Console console, String line) {
+    PrintWriter to = console.isForPeople() ? console.out() : console.err();
+    to.println(Paragraph.of(PlainText.of(line)));
+    to.flush();
   }
 
   /** Ends the story with an exception if something does not hold. */

@@ -3,16 +3,15 @@ package io.mirrorctl.cli.demo;
 import static io.mirrorctl.cli.demo.DemoScenes.require;
 import static io.mirrorctl.cli.demo.DemoScenes.seconds;
 
+import io.mirrorctl.cli.demo.DemoScenes.DemoNode;
+import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.cli.soak.TwoDisks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
-import java.time.Duration;
 import java.util.List;
 import java.util.OptionalLong;
 
@@ -38,7 +37,7 @@ final class DemoStory {
     this.env = scenes.env();
   }
 
-  Demo.Outcome tell() throws IOException, InterruptedException {
+  Report tell() throws IOException, InterruptedException {
     scenes.createDisks(input.bytes());
     scenes.startNodes(_ -> List.of(), false);
     DemoNode first = scenes.first();
@@ -65,32 +64,28 @@ final class DemoStory {
     scenes.step("n2 gives back the same as before the recovery, to the byte: SHA-256 equal.");
     finish(second, copy);
     scenes.end();
-    return new Demo.Outcome(
-        input.bytes(),
-        sha256,
-        acknowledged,
-        unanswered,
-        takeover,
-        recovery,
-        traces.chunks(),
-        traces.dirty().cardinality(),
-        traces.differing().cardinality());
-  }
-
-  private NbdDevice connect(DemoNode node) throws IOException {
-    NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-    return NbdDevice.connect(NbdUri.parse(node.uri(DemoScenes.ARRAY)), config, env);
+    return Report.builder()
+        .data("bytes", input.bytes())
+        .data("sha256", sha256)
+        .data("acknowledgedBytes", acknowledged)
+        .data("unansweredBytes", unanswered)
+        .data("takeoverMillis", takeover)
+        .data("recoveryMillis", recovery)
+        .data("chunks", traces.chunks())
+        .data("dirtyChunks", traces.dirty().cardinality())
+        .data("differingChunks", traces.differing().cardinality())
+        .build();
   }
 
   private String writeHereReadThere(DemoNode here, DemoNode there) throws IOException {
     String wanted = input.sha256(input.bytes());
     long start = env.millis();
-    try (NbdDevice mirror = connect(here)) {
+    try (NbdDevice mirror = scenes.connect(here)) {
       new DemoCopy(input, input.bytes(), env).finish(mirror::write);
       mirror.flush();
     }
     long written = env.millis();
-    try (NbdDevice mirror = connect(there)) {
+    try (NbdDevice mirror = scenes.connect(there)) {
       String found = sha256(mirror);
       require(found.equals(wanted), "n2 gives SHA-256 %s, not %s", found, wanted);
     }
@@ -112,7 +107,7 @@ final class DemoStory {
 
   private void kill(DemoNode node, DemoCopy copy) throws IOException {
     long killAt = input.bytes() / 10 * (3 + env.random().nextInt(5));
-    try (NbdDevice mirror = connect(node)) {
+    try (NbdDevice mirror = scenes.connect(node)) {
       copy.writeUntilKilled(mirror::write, killAt, scenes::killFirst);
     }
     acknowledged = copy.acknowledgedBytes();
@@ -140,7 +135,7 @@ final class DemoStory {
   }
 
   private DemoLook look(DemoNode node, DemoCopy copy) throws IOException {
-    try (NbdDevice mirror = connect(node)) {
+    try (NbdDevice mirror = scenes.connect(node)) {
       DemoLook look = DemoLook.at(mirror::read, input.bytes(), input, inverted, copy);
       require(
           look.wrongAt() < 0,
@@ -179,7 +174,7 @@ final class DemoStory {
 
   private void finish(DemoNode node, DemoCopy copy) throws IOException {
     String wanted = inverted.sha256(input.bytes());
-    try (NbdDevice mirror = connect(node)) {
+    try (NbdDevice mirror = scenes.connect(node)) {
       copy.finish(mirror::write);
       mirror.flush();
       String found = sha256(mirror);

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.demo;
 import static io.mirrorctl.cli.demo.DemoScenes.require;
 import static io.mirrorctl.cli.demo.DemoScenes.seconds;
 
+import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -37,7 +38,7 @@ final class HeadsStory {
     this.env = scenes.env();
   }
 
-  Demo.HeadsOutcome tell() throws IOException, InterruptedException {
+  Report tell() throws IOException, InterruptedException {
     scenes.createDisks(input.bytes());
     scenes.startNodes(_ -> List.of("--iscsi", portal()), true);
     offer();
@@ -53,8 +54,14 @@ final class HeadsStory {
     long takeover = scenes.awaitTakeover();
     scenes.awaitEqualDisks();
     scenes.end();
-    return new Demo.HeadsOutcome(
-        input.bytes(), sha256, acknowledged.get(), unanswered.get(), longestWrite.get(), takeover);
+    return Report.builder()
+        .data("bytes", input.bytes())
+        .data("sha256", sha256)
+        .data("acknowledgedBytes", acknowledged.get())
+        .data("unansweredBytes", unanswered.get())
+        .data("longestWriteMillis", longestWrite.get())
+        .data("takeoverMillis", takeover)
+        .build();
   }
 
   /**

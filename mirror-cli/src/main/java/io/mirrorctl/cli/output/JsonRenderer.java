@@ -8,7 +8,7 @@ import tools.jackson.databind.node.JsonNodeFactory;
 import tools.jackson.databind.node.ObjectNode;
 
 /** Prints reports as JSON. */
-public final class JsonRenderer {
+final class JsonRenderer {
   private static final JsonNodeFactory NODES = JsonNodeFactory.instance;
 
   private JsonRenderer() {}
@@ -18,13 +18,8 @@ public final class JsonRenderer {
     return JsonMapper.shared().writerWithDefaultPrettyPrinter().writeValueAsString(node) + "\n";
   }
 
-  /** A report on one line without a line break, for streams of them. */
-  public static String line(Report report) {
-    return JsonMapper.shared().writeValueAsString(object(report));
-  }
-
   /** A report as a tree. */
-  public static ObjectNode object(Report report) {
+  private static ObjectNode object(Report report) {
     ObjectNode node = NODES.objectNode();
     for (Report.Part part : report.parts()) {
       if (!part.key().isEmpty()) {

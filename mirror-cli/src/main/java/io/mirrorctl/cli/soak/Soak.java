@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.soak;
 
 import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -15,7 +16,7 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  * Runs three nodes that share an array under load and faults, and judges: what was acknowledged is
  * returned by every node, nothing hangs, and the disks are equal at the end.
  */
-public final class Soak {
+final class Soak {
   private static final int CLIENTS = 3;
   private static final int BLOCKS = 1024;
   private static final long ARRAY_BYTES = (long) CLIENTS * BLOCKS * BlockLedger.BLOCK;
@@ -31,7 +32,7 @@ public final class Soak {
    * @param seed of the choice of faults
    * @param directory for disks, sockets and logs; exists and is empty
    */
-  public record Wish(Duration length, long seed, Path directory) {}
+  record Wish(Duration length, long seed, Path directory) {}
 
   /**
    * What came of it.
@@ -42,7 +43,7 @@ public final class Soak {
    * @param reads of 64 KiB that were compared with what was written
    * @param takeovers how often a node's work was taken over and the node came back
    */
-  public record Outcome(
+  record Outcome(
       Optional<String> violation,
       ImmutableMap<String, Integer> faults,
       long writes,
@@ -52,25 +53,17 @@ public final class Soak {
   /**
    * @param teller gets a line for each fault
    */
-  public Soak(Consumer<String> teller, Env env) {
+  Soak(Consumer<String> teller, Env env) {
     this.teller = teller;
     this.env = env;
   }
 
   /** Runs to the end, or to the first violation; all processes are gone when this returns. */
-  public Outcome run(Wish wish) throws IOException, InterruptedException {
+  Outcome run(Wish wish) throws IOException, InterruptedException {
     var cluster = new SoakCluster(wish.directory(), env);
-    // a signal that ends this process ends the others
-    Thread cleaner = new Thread(cluster::close, "soak-cleaner");
-    Runtime.getRuntime().addShutdownHook(cleaner);
-    try (cluster) {
+    try (var _ = new ShutdownHook("soak-cleaner", cluster::close);
+        cluster) {
       return run(cluster, wish);
-    } finally {
-      try {
-        Runtime.getRuntime().removeShutdownHook(cleaner);
-      } catch (IllegalStateException e) {
-        // the process ends already, and the cleaner runs
-      }
     }
   }
 

@@ -2,8 +2,6 @@ package io.mirrorctl.cli.soak;
 
 import com.google.common.collect.Iterables;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.store.StoreException;
-import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -20,8 +18,7 @@ import java.util.List;
  */
 final class SoakCluster extends ArrayNodes {
   static final String ARRAY = "soak";
-  static final Duration SESSION = Duration.ofSeconds(5);
-  private static final Duration TICK = Duration.ofSeconds(1);
+
   private static final int NODES = 3;
   private static final List<String> JAVA_OPTIONS =
       List.of("-XX:+ExitOnOutOfMemoryError", "-Xmx512m");
@@ -30,9 +27,7 @@ final class SoakCluster extends ArrayNodes {
   private final TwoDisks disks;
   private final List<ServerProcess> diskServers = new ArrayList<>();
   private final List<ServerProcess> nodes = new ArrayList<>();
-  private EmbeddedZooKeeper zookeeper; // null while it is away
-  private int port;
-  private boolean closed;
+  private final TrialServers servers;
 
   /**
    * @param directory for all files and sockets; its path must be short enough for a socket
@@ -41,50 +36,25 @@ final class SoakCluster extends ArrayNodes {
     super(ARRAY, env);
     this.directory = directory;
     this.disks = new TwoDisks(directory, NODES);
+    this.servers = new TrialServers(directory, JAVA_OPTIONS);
   }
 
   /** Makes the array, of at least so many bytes, and starts all. */
   void start(long bytes) throws IOException, InterruptedException {
     disks.create(ARRAY, ARRAY, bytes, env());
-    startZooKeeper();
+    servers.startZooKeeper();
     for (Path disk : disks.files()) {
       List<String> serve = List.of("serve-disk", disk.toString(), "--nbd", "unix:" + socket(disk));
-      spawn(diskServers, serve, disk + ".log");
+      diskServers.add(servers.start(serve, Path.of(disk + ".log")));
+      diskServers.getLast().awaitReady(env());
     }
+    List<String> options = new ArrayList<>(servers.joining(ARRAY));
+    options.add("--assemble=" + ARRAY + "=" + String.join(",", disks()));
     for (int node = 0; node < NODES; node++) {
-      spawn(nodes, command(node), directory.resolve(name(node) + ".log").toString());
+      nodes.add(servers.startNode(name(node), options, directory.resolve(name(node) + ".log")));
+      nodes.getLast().awaitReady(env());
     }
     awaitAll();
-  }
-
-  private void spawn(List<ServerProcess> to, List<String> command, String log)
-      throws IOException, InterruptedException {
-    ServerProcess process;
-    synchronized (this) {
-      checkOpen();
-      process = new ServerProcess(JAVA_OPTIONS, command, Path.of(log), directory.resolve("state"));
-      to.add(process);
-    }
-    process.awaitReady(env());
-  }
-
-  private List<String> command(int node) {
-    return List.of(
-        "node",
-        "--cluster",
-        ARRAY,
-        "--name",
-        name(node),
-        "--zookeeper",
-        "127.0.0.1:" + port,
-        "--session-timeout",
-        SESSION.toSeconds() + "s",
-        "--socket",
-        control(node).toString(),
-        "--nbd",
-        "unix:" + nbd(node),
-        "--assemble",
-        ARRAY + "=" + String.join(",", disks()));
   }
 
   private static String socket(Path disk) {
@@ -110,12 +80,12 @@ final class SoakCluster extends ArrayNodes {
 
   @Override
   protected Path control(int node) {
-    return directory.resolve(name(node) + ".sock");
+    return servers.control(name(node));
   }
 
   @Override
   protected Path nbd(int node) {
-    return directory.resolve(name(node) + ".nbd");
+    return servers.nbd(name(node));
   }
 
   ServerProcess node(int node) {
@@ -132,46 +102,22 @@ final class SoakCluster extends ArrayNodes {
    * @throws Violation if it does not come to that
    */
   void restart(ServerProcess process) throws IOException, InterruptedException {
-    synchronized (this) {
-      checkOpen();
-      process.restart();
-    }
+    servers.restart(process);
     try {
       process.awaitReady(env());
     } catch (IOException e) {
-      synchronized (this) {
-        checkOpen();
+      if (servers.isClosed()) {
+        throw e;
       }
       throw new Violation("it does not start again: %s", e.getMessage());
     }
   }
 
-  /** Starts ZooKeeper with what it knew, where it was. */
-  synchronized void startZooKeeper() throws IOException {
-    checkOpen();
-    try {
-      zookeeper =
-          EmbeddedZooKeeper.start(
-              EmbeddedZooKeeper.Options.in(directory.resolve("zookeeper"))
-                  .withTick(TICK)
-                  .withPort(port));
-      port = zookeeper.port();
-    } catch (StoreException e) {
-      throw new IOException(e.getMessage(), e);
-    }
-  }
-
-  synchronized void stopZooKeeper() {
-    if (zookeeper != null) {
-      zookeeper.close();
-      zookeeper = null;
-    }
-  }
-
-  private void checkOpen() throws IOException {
-    if (closed) {
-      throw new IOException("the cluster is being ended");
-    }
+  /** ZooKeeper is away for so long, and then back with what it knew. */
+  void interruptZooKeeper(Duration time) throws IOException, InterruptedException {
+    servers.stopZooKeeper();
+    env().sleep(time);
+    servers.startZooKeeper();
   }
 
   /** Has all processes write into their logs where their threads are. */
@@ -196,10 +142,7 @@ final class SoakCluster extends ArrayNodes {
 
   /** Kills what runs. */
   @Override
-  public synchronized void close() {
-    closed = true;
-    nodes.forEach(ServerProcess::kill);
-    diskServers.forEach(ServerProcess::kill);
-    stopZooKeeper();
+  public void close() {
+    servers.close();
   }
 }

@@ -19,7 +19,7 @@ import java.util.random.RandomGenerator;
 
 /** Does to a cluster what happens to clusters: one fault after the other, by chance. */
 final class SoakFaults {
-  private static final int SESSION_MILLIS = (int) SoakCluster.SESSION.toMillis();
+  private static final int SESSION_MILLIS = (int) TrialServers.SESSION.toMillis();
 
   private final SoakCluster cluster;
   private final RandomGenerator random;
@@ -88,11 +88,7 @@ final class SoakFaults {
       }
       case NODE_LEAVES -> leave(node);
       case NODE_EJECTED -> command(other, new NodeRequest.Eject(ArrayNodes.name(node), false));
-      case ZOOKEEPER_AWAY -> {
-        cluster.stopZooKeeper();
-        rest(millis);
-        cluster.startZooKeeper();
-      }
+      case ZOOKEEPER_AWAY -> cluster.interruptZooKeeper(Duration.ofMillis(millis));
       case DISK_BLINKS -> blink(disk, millis / 4);
       case DISK_FAILS -> fail(node, disk);
       case DISK_TAKEN_OUT -> {

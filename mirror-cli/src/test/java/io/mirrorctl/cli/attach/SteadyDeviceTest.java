@@ -7,6 +7,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.cli.attach.CurrentNode.NodeConnection;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
@@ -368,14 +369,13 @@ class SteadyDeviceTest {
             return 1;
           }
         };
-    List<ArrayLink.Way> ways = List.of(nodes.way());
-    try (var link =
-        ArrayLink.connect("vol", ways, new UnflushedData(), _ -> {}, Duration.ZERO, Env.system())) {
+    try (VolatileDevice first = nodes.way().connect(false)) {
+      var current = new CurrentNode("vol", new NodeConnection(first, 0), new UnflushedData());
       var next = new NodeConnection(nodes.way().connect(true), 0);
-      assertThatThrownBy(() -> link.goOn(next, new WrittenAgain(0, noMemory, null)))
+      assertThatThrownBy(() -> current.goOn(next, new WrittenAgain(0, noMemory, null)))
           .hasMessage("planted");
 
-      assertThat(link.<NodeConnection>run(node -> node)).isNotEqualTo(next);
+      assertThat(current.await()).isNotEqualTo(next);
     }
   }
 

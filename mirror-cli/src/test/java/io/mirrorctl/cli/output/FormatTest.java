@@ -87,8 +87,9 @@ class FormatTest {
   }
 
   @Test
-  void aStreamOfReportsHasOneLineForEach() {
-    assertThat(JsonRenderer.line(member(1, "a\nb"))).isEqualTo("{\"index\":1,\"path\":\"a\\nb\"}");
+  void jsonHasNoLineBreakInAValue() {
+    assertThat(Format.JSON.render(List.of(member(1, "a\nb"))).replaceAll("\\s", ""))
+        .isEqualTo("{\"index\":1,\"path\":\"a\\nb\"}");
   }
 
   @Test

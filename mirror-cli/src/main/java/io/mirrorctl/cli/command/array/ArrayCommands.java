@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.target.TargetReports;
+import io.mirrorctl.cli.command.iscsi.TargetReports;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ByteSize;

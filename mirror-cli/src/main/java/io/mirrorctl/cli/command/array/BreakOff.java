@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -21,12 +22,12 @@ final class BreakOff implements AutoCloseable {
   private final NodeClient node;
   private final String array;
   private final CompletableFuture<ExitCode> end = new CompletableFuture<>();
-  private final Thread hook = new Thread(this::interrupted, "mirror-break-off");
+  private final ShutdownHook hook;
 
   BreakOff(NodeClient node, String array) {
     this.node = node;
     this.array = array;
-    Runtime.getRuntime().addShutdownHook(hook);
+    this.hook = new ShutdownHook("mirror-break-off", this::interrupted);
   }
 
   private void interrupted() {
@@ -52,10 +53,6 @@ final class BreakOff implements AutoCloseable {
   @Override
   public void close() {
     end.cancel(false); // does nothing if the exit code was already set
-    try {
-      Runtime.getRuntime().removeShutdownHook(hook);
-    } catch (IllegalStateException e) {
-      // the process is ending already
-    }
+    hook.close();
   }
 }

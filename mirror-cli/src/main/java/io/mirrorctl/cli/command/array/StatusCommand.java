@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.array;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestOption;
 import io.mirrorctl.cli.command.base.WaitingNotes;
-import io.mirrorctl.cli.command.target.TargetReports;
+import io.mirrorctl.cli.command.iscsi.TargetReports;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.cli.output.Tone;

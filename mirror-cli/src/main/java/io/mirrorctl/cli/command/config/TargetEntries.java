@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.config;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
 import com.google.common.collect.Sets;
-import io.mirrorctl.cli.command.target.TargetCommand;
+import io.mirrorctl.cli.command.iscsi.TargetCommand;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.targets.TargetChange;
 import io.mirrorctl.node.targets.WantedTarget;

@@ -1,11 +1,11 @@
-package io.mirrorctl.cli.command.target;
+package io.mirrorctl.cli.command.iscsi;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Env;

@@ -3,4 +3,4 @@
  *
  * <p>Not API: may change in any release.
  */
-package io.mirrorctl.cli.command.target;
+package io.mirrorctl.cli.command.iscsi;

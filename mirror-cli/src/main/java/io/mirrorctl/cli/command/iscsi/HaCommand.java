@@ -1,22 +1,17 @@
-package io.mirrorctl.cli.command.target;
+package io.mirrorctl.cli.command.iscsi;
 
 import io.mirrorctl.cli.command.base.GroupCommand;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import java.util.Optional;
-import io.mirrorctl.node.targets.HeadsStatus;
-import io.mirrorctl.cli.output.Tone;
-import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.output.Tone;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.HeadsStatus;
 import java.io.IOException;
-import java.util.concurrent.Callable;
+import java.util.Optional;
 import picocli.CommandLine.Command;
-import picocli.CommandLine.Mixin;
-import picocli.CommandLine.Model.CommandSpec;
-import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.Parameters;
-import picocli.CommandLine.Spec;
 
 @Command(
     name = "ha",
@@ -34,13 +29,10 @@ import picocli.CommandLine.Spec;
       HaCommand.Forget.class
     })
 public final class HaCommand extends GroupCommand {
-  
-  
 
   HaCommand() {
- super("the heads");
+    super("the heads");
   }
-
 
   @Command(
       name = "status",
@@ -87,7 +79,7 @@ public final class HaCommand extends GroupCommand {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      
+
       return order(console, new NodeRequest.Prefer(array(array), nodeName(head)));
     }
   }
@@ -119,11 +111,10 @@ public final class HaCommand extends GroupCommand {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      
+
       return order(console, new NodeRequest.ForgetHead(nodeName(head)));
     }
   }
-
 
   private static Report report(HeadsStatus status) {
     Report.Builder report =
@@ -189,5 +180,4 @@ public final class HaCommand extends GroupCommand {
         .data("trouble", lun.trouble())
         .build();
   }
-
 }

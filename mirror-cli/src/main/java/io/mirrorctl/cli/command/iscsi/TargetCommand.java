@@ -1,26 +1,21 @@
-package io.mirrorctl.cli.command.target;
+package io.mirrorctl.cli.command.iscsi;
 
 import io.mirrorctl.cli.command.base.GroupCommand;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import java.nio.file.Path;
-import io.mirrorctl.node.targets.TargetRecord;
-import picocli.CommandLine.ArgGroup;
-import java.util.OptionalInt;
-import picocli.CommandLine.Option;
-import java.util.Optional;
-import io.mirrorctl.node.targets.TargetMode;
-import picocli.CommandLine.Parameters;
-import java.io.IOException;
-import io.mirrorctl.node.targets.TargetChange;
-import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.cli.output.Console;
-import java.util.concurrent.Callable;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.TargetRecord;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.Optional;
+import java.util.OptionalInt;
+import picocli.CommandLine.ArgGroup;
 import picocli.CommandLine.Command;
-import picocli.CommandLine.Mixin;
-import picocli.CommandLine.Model.CommandSpec;
-import picocli.CommandLine.ParameterException;
-import picocli.CommandLine.Spec;
+import picocli.CommandLine.Option;
+import picocli.CommandLine.Parameters;
 
 @Command(
     name = "target",
@@ -39,13 +34,10 @@ import picocli.CommandLine.Spec;
       TargetCommand.ListAll.class
     })
 public final class TargetCommand extends GroupCommand {
-  
-  
 
   TargetCommand() {
- super("a target");
+    super("a target");
   }
-
 
   /** A command that changes an iSCSI target. */
   public abstract static class Change extends NodeSubcommand {
@@ -66,9 +58,7 @@ public final class TargetCommand extends GroupCommand {
     protected final ExitCode run(Console console) throws IOException, InterruptedException {
       return order(console, new NodeRequest.ChangeTarget(parsed(() -> change(target))));
     }
-
   }
-
 
   @Command(
       name = "create",
@@ -101,7 +91,6 @@ public final class TargetCommand extends GroupCommand {
       return new TargetChange.Create(iqn, mode.map(word -> TargetMode.of(word, balanced)));
     }
   }
-
 
   @Command(
       name = "map",
@@ -165,7 +154,9 @@ public final class TargetCommand extends GroupCommand {
                 + " at a time. The array cannot grow until you unmap the LUN.")
     private boolean atomic;
 
-    @Option(names = "--force", description = "With --atomic: overwrite data at the end of the array.")
+    @Option(
+        names = "--force",
+        description = "With --atomic: overwrite data at the end of the array.")
     private boolean force;
 
     @ArgGroup private Past past;
@@ -209,7 +200,6 @@ public final class TargetCommand extends GroupCommand {
     }
   }
 
-
   @Command(
       name = "unmap",
       description =
@@ -225,7 +215,6 @@ public final class TargetCommand extends GroupCommand {
       return new TargetChange.Unmap(iqn, lun);
     }
   }
-
 
   @Command(
       name = "allow",
@@ -287,7 +276,6 @@ public final class TargetCommand extends GroupCommand {
     }
   }
 
-
   @Command(
       name = "deny",
       description =
@@ -306,7 +294,6 @@ public final class TargetCommand extends GroupCommand {
     }
   }
 
-
   @Command(
       name = "delete",
       description = "Delete a target that no initiator uses. Its arrays keep their data.")
@@ -316,7 +303,6 @@ public final class TargetCommand extends GroupCommand {
       return new TargetChange.Delete(iqn);
     }
   }
-
 
   @Command(
       name = "list",
@@ -328,5 +314,4 @@ public final class TargetCommand extends GroupCommand {
       return ExitCode.DONE;
     }
   }
-
 }

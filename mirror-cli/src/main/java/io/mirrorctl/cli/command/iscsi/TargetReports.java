@@ -1,4 +1,4 @@
-package io.mirrorctl.cli.command.target;
+package io.mirrorctl.cli.command.iscsi;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
@@ -29,9 +29,13 @@ public final class TargetReports {
 
   /** Where initiators find an array. */
   private record Place(TargetStatus target, int lun) {
-Report data() {
-return Report.builder().data("target", target.iqn()).data("lun", lun).data("sessions", target.sessions().size()).build();
-}
+    Report data() {
+      return Report.builder()
+          .data("target", target.iqn())
+          .data("lun", lun)
+          .data("sessions", target.sessions().size())
+          .build();
+    }
 
     @Override
     public String toString() {
@@ -79,7 +83,6 @@ return Report.builder().data("target", target.iqn()).data("lun", lun).data("sess
     place.ifPresent(found -> report.text("iSCSI", found.toString()));
     return report.group("lun", place.map(Place::data)).build();
   }
-
 
   private static Report data(TargetStatus target) {
     return Report.builder()
