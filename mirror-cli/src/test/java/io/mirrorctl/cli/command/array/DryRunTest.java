@@ -2,14 +2,15 @@ package io.mirrorctl.cli.command.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import com.google.common.hash.Hashing;
-import com.google.common.io.MoreFiles;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.NodeRig;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -32,20 +33,21 @@ class DryRunTest {
     rig.close();
   }
 
-  /** What all disks hold, and what the node says of the array. */
-  private String everything() throws IOException {
-    var hashes = new StringBuilder(rig.run("detail", "m", "--json").out());
+  /** What the node says of the array, and what all disks hold. */
+  private Map<String, Object> everything() throws IOException {
+    Map<String, Object> all =
+        new TreeMap<>(Map.of("detail", rig.run("detail", "m", "--json").out()));
     try (Stream<Path> files = Files.list(directory)) {
-      for (Path file : files.filter(Files::isRegularFile).sorted().toList()) {
-        hashes.append(file).append(MoreFiles.asByteSource(file).hash(Hashing.sha256()));
+      for (Path file : files.filter(Files::isRegularFile).toList()) {
+        all.put(file.toString(), ByteBuffer.wrap(Files.readAllBytes(file)));
       }
     }
-    return hashes.toString();
+    return all;
   }
 
   private Cli.Run dry(Object... arguments) throws IOException {
     Object[] all = Stream.concat(Stream.of(arguments), Stream.of("--dry-run")).toArray();
-    String before = everything();
+    Map<String, Object> before = everything();
     Cli.Run run = rig.run(all);
     assertThat(everything()).isEqualTo(before);
     return run;
@@ -105,7 +107,7 @@ class DryRunTest {
 
   @Test
   void aGrowthThatIsRefusedInPartIsRefusedAsAWhole() throws IOException {
-    String before = everything();
+    Map<String, Object> before = everything();
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err()).contains("do not fit");
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1M").code()).isEqualTo(4);
     assertThat(everything()).isEqualTo(before);
@@ -150,7 +152,7 @@ class DryRunTest {
   void aSuperblockThatWouldGoStays() throws IOException {
     Path other = rig.file("other", NodeRig.DISK_BYTES);
     assertThat(Cli.run("create", "x", other).code()).isZero();
-    String before = everything();
+    Map<String, Object> before = everything();
 
     Cli.Run run = Cli.run("zero-superblock", other, "--dry-run");
 

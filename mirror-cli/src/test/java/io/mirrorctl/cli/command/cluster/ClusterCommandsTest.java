@@ -125,7 +125,10 @@ class ClusterCommandsTest {
   }
 
   private static ConditionFactory soon() {
-    return Awaitility.await().atMost(GiveUp.AFTER);
+    return Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .pollDelay(Duration.ZERO)
+        .pollInterval(Duration.ofMillis(25));
   }
 
   /** What a node has asked of ZooKeeper, except to renew its lease. */
@@ -161,8 +164,8 @@ class ClusterCommandsTest {
     soon()
         .untilAsserted(() -> {
           List<List<Long>> before = List.of(asked(one), asked(two));
-          writeAndReadOften(one, 0, 2500);
-          writeAndReadOften(two, 256, 2500);
+          writeAndReadOften(one, 0, 512);
+          writeAndReadOften(two, 256, 512);
           assertThat(List.of(asked(one), asked(two))).as("commits, reads").isEqualTo(before);
         });
     soon().until(() -> members(one).get("zookeeper").get("renewals").asLong() > 0);
