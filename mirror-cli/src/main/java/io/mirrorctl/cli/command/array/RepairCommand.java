@@ -1,7 +1,9 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
@@ -21,24 +23,61 @@ public final class RepairCommand extends ArraySubcommand {
       names = "--from",
       paramLabel = "DISK",
       description =
-          "Whose data is right, even against checksums. Else the disk that matches them, or the one that"
+          "Whose data is right. Else the disk that matches them, or the one that"
               + " readers see now. Sectors that no disk holds stay errors without it.")
-  private String from;
+  private Optional<String> from;
+
+  @Option(
+      names = "--force",
+      description =
+          "With --from: copy its data also where checksums prove it wrong. Else the disks are compared first, and that is refused.")
+  private boolean force;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    var request = new NodeRequest.Scrub(array(), true, Optional.ofNullable(from).map(this::disk));
+    if (force && from.isEmpty()) {
+      throw usage("--force goes with --from");
+    }
+    Optional<String> source =
+        from.isPresent()
+            ? Optional.of(asInArray(console, from.get()).getFirst())
+            : Optional.empty();
     try (var breakOff = new BreakOff(node(), array())) {
-      ScrubResult result = follow(console, request);
+      if (source.isPresent() && !force && hasChecksums(console, source.get())) {
+        ScrubResult before =
+            follow(console, new NodeRequest.Scrub(array(), false, Optional.empty()));
+        if (!before.complete()) {
+          console.print(ScrubReports.of(console, array(), before));
+          return breakOff.ends(ExitCode.FAILED);
+        }
+        refuseIfWrong(source.get(), before);
+      }
+      ScrubResult result = follow(console, new NodeRequest.Scrub(array(), true, source));
       console.print(ScrubReports.of(console, array(), result));
-      request
-          .from()
+      source
           .filter(disk -> wasProvedWrong(disk, result))
           .ifPresent(disk ->
               console.note(
                   "--from has copied data of %s that checksums proved wrong; compare the files there with a backup",
                   disk));
       return breakOff.ends(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
+    }
+  }
+
+  /** False also for a disk that the array does not have: the node refuses that at once. */
+  private boolean hasChecksums(Console console, String disk)
+      throws IOException, InterruptedException {
+    ArrayDetail array = ask(console, new NodeRequest.Detail(array()));
+    return array.checksums().isPresent()
+        && array.members().stream().anyMatch(member -> member.path().equals(disk));
+  }
+
+  private void refuseIfWrong(String disk, ScrubResult found) throws CommandException {
+    if (wasProvedWrong(disk, found)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "checksums prove data of %s wrong, and --from would copy it over the right data; add --force if you want that, or keep the right data: mirrorctl repair %s"
+              .formatted(disk, array()));
     }
   }
 

@@ -7,12 +7,18 @@ import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.CommandRig;
 import io.mirrorctl.cli.command.Http;
 import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Format;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.NewArray;
+import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
@@ -131,13 +137,93 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void aRepairFromTheWrongDiskSaysSo() throws IOException {
+  void aRepairFromTheWrongDiskIsRefusedUnlessForced() throws IOException {
     covered();
     spoil(a, 1, "rot");
     assertThat(done("repair", "m", "--from", b).err()).doesNotContain("proved wrong");
     spoil(a, 1, "rot");
 
-    assertThat(done("repair", "m", "--from", a).err()).contains(a + " that checksums proved wrong");
+    Path alias = Files.createSymbolicLink(directory.resolve("alias"), a);
+    String refusal = ended(4, rig.run("repair", "m", "--from", alias)).err();
+    assertThat(refusal).contains("checksums prove data of " + a + " wrong", "--force");
+    assertThat(failed("check", "m").out()).as("nothing was copied").contains("wrong: " + a + "\n");
+    done(advice(refusal, "repair .*"));
+    done("check", "m");
+
+    spoil(a, 1, "rot");
+    assertThat(done("repair", "m", "--from", a, "--force").err())
+        .contains(a + " that checksums proved wrong");
+    assertThat(ended(2, rig.run("repair", "m", "--force")).err()).contains("goes with --from");
+  }
+
+  /** The words of a command that a text advises, as they are printed after {@code mirrorctl}. */
+  private static Object[] advice(String text, String command) {
+    Matcher advice = Pattern.compile("mirrorctl (" + command + ")").matcher(text);
+    assertThat(advice.find()).as(text).isTrue();
+    return advice.group(1).split(" ");
+  }
+
+  @Test
+  void theAdviceOfChecksWorksAsPrinted() throws IOException {
+    covered();
+    spoil(a, 1, "same");
+    spoil(b, 1, "same");
+    spoil(a, 3, "rot");
+
+    String mended = failed(advice(failed("check", "m").out(), "check .*")).out();
+    assertThat(mended).contains("512 bytes differed and were mended");
+    String left = failed(advice(done("detail", "m").out(), "check .*(?= shows)")).out();
+    done(advice(left, "repair .*"));
+    done("check", "m");
+
+    Path c = rig.file("c", NodeRig.DISK_BYTES);
+    done(advice(mended.replace("DISK", c.toString()), "replace .*"));
+    done("wait", "m");
+    assertThat(done("detail", "m").out()).containsPattern("in-sync .*" + c).contains("faulty");
+  }
+
+  /** The report is made up: a real check meets both kinds only while checksums are being made. */
+  @Test
+  void theAdviceForDifferencesWithoutChecksumsWorksAsPrinted() throws IOException {
+    rig.mirror();
+    spoil(b, 1, "rot");
+    var plain = new ScrubResult.Range(8, 8, List.of(List.of("a"), List.of("b")), List.of());
+    var found = new ScrubResult("check", true, 1 << 20, 1024, List.of(plain), 0, 512, 0);
+    var console = new Console(null, null, Format.TEXT, false, false);
+
+    done(advice(Format.TEXT.render(List.of(ScrubReports.of(console, "m", found))), "repair .*"));
+
+    done("check", "m");
+  }
+
+  @Test
+  void theAdviceOnBitmapsAndWaitingWorksAsPrinted() throws IOException {
+    ended(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
+    done("assemble", "m", a, b);
+    done(advice(failed("wait", "m", "--for", "checksums").err(), "grow .*(?= adds)"));
+    done("wait", "m", "--for", "checksums");
+
+    done(advice(failed("grow", "m", "--bitmap", "none").err(), "grow .*(?= comes)"));
+    done("grow", "m", "--bitmap", "none");
+    done(advice(failed("grow", "m", "--checksums", "on").err(), "grow .*(?= adds)"));
+
+    assertThat(failed("grow", "m", "--verify-reads", "all").err()).endsWith("add --checksums on\n");
+    done("grow", "m", "--verify-reads", "all", "--checksums", "on");
+  }
+
+  @Test
+  void theAdviceForChecksumsThatWereLostWorksAsPrinted() throws IOException {
+    covered();
+    long size = detail().get("sizeBytes").asLong();
+    done("stop", "m");
+    for (Path disk : List.of(a, b)) {
+      spoil(disk, (int) (ChecksumArea.labelAt(size) / BLOCK), "no label");
+    }
+    done("assemble", "m", a, b);
+
+    done(advice(done("detail", "m").out(), "grow .*(?= starts)"));
+
+    done("wait", "m", "--for", "checksums");
   }
 
   @Test
@@ -166,9 +252,7 @@ class ChecksumCommandsTest {
     assertThat(failed("grow", "m", "--verify-reads", "all").err()).contains("--checksums on");
     String refusal = failed("grow", "m", "--checksums", "on").err();
     assertThat(failed("grow", "m", "--checksums", "on", "--dry-run").err()).isEqualTo(refusal);
-    Matcher advice = Pattern.compile("mirrorctl (grow m --size .*)").matcher(refusal);
-    assertThat(advice.find()).as(refusal).isTrue();
-    done((Object[]) advice.group(1).split(" "));
+    done(advice(refusal, "grow m --size .*"));
 
     assertThat(done("grow", "m", "--checksums", "on", "--dry-run").out()).contains("would get");
     assertThat(detail().get("checksums").isNull()).isTrue();
@@ -254,8 +338,10 @@ class ChecksumCommandsTest {
       assertThat(two.done("detail", "m").out()).contains("reads are not verified");
       assertThat(ended(1, one.run("grow", "m", "--size", "4M", "--force", "--dry-run")).err())
           .contains("these have: n2");
-      assertThat(ended(1, one.run("grow", "m", "--verify-reads", "cached")).err())
-          .contains("are not verified");
+      String refusal = ended(1, one.run("grow", "m", "--verify-reads", "cached")).err();
+      assertThat(refusal).contains("are not verified");
+      one.done("sync", "m", "--max", "max");
+      one.done(advice(refusal, "check .*(?= finds)"));
     }
   }
 }
