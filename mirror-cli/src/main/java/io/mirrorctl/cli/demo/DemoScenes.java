@@ -3,7 +3,7 @@ package io.mirrorctl.cli.demo;
 import com.google.common.collect.Iterables;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
-import io.mirrorctl.cli.command.base.SyncProgress;
+import io.mirrorctl.cli.command.base.NodeProgress;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Paragraph;
 import io.mirrorctl.cli.soak.TrialServers;
@@ -198,7 +198,7 @@ final class DemoScenes {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
     ArrayDetail array =
-        SyncProgress.follow(console.progress(env).atOnce(), second().client(), wait);
+        NodeProgress.follow(console.progress(env).atOnce(), second().client(), wait);
     require(
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
         "after the recovery the members are %s",

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.command.base.NodeProgress;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.command.base.SyncProgress;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
@@ -49,7 +49,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
   /** Asks, and shows the progress of what the node copies or compares meanwhile. */
   final <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    return SyncProgress.follow(console.progress(Env.system()), node(), request);
+    return NodeProgress.follow(console.progress(Env.system()), node(), request);
   }
 
   /** Waits without a limit, and returns how the array is then. */

@@ -9,8 +9,8 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 
 /** Shows how far a node is with copying or comparing. */
-public final class SyncProgress {
-  private SyncProgress() {}
+public final class NodeProgress {
+  private NodeProgress() {}
 
   /** Asks the node, and shows its progress until it answers; closes the progress then. */
   public static <T> T follow(Progress progress, NodeClient node, NodeRequest<T> request)
