@@ -17,6 +17,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -146,12 +147,23 @@ abstract class DiskRequest extends HangDetector.Sent implements Runnable {
 
   private void onThread(IoTask task) {
     Env env = disk.env();
+    AtomicInteger threads = disk.threads();
+    threads.incrementAndGet();
     try {
-      env.io().execute(() -> run(task));
+      env.io()
+          .execute(() -> {
+            try {
+              run(task);
+            } finally {
+              threads.decrementAndGet();
+            }
+          });
     } catch (OutOfMemoryError noThread) { // the disk is well: others' threads will be free soon
+      threads.decrementAndGet();
       Future<?> _ =
           env.timer().schedule(() -> onThread(task), NO_THREAD_NANOS, TimeUnit.NANOSECONDS);
     } catch (RejectedExecutionException e) {
+      threads.decrementAndGet();
       var stopping = new DeviceException(IoFailure.OTHER, disk + ": the node is stopping", e);
       ended(disk.answered(this), stopping);
     }

@@ -41,6 +41,7 @@ final class DiskWatch {
 
   private final Env env;
   private final ReadTimes reads = new ReadTimes();
+  private final AtomicInteger threads = new AtomicInteger();
   private final long limitNanos;
   private final CopyOnWriteArrayList<MemberDevice> busy = new CopyOnWriteArrayList<>();
   private final AtomicBoolean stepping = new AtomicBoolean();
@@ -72,6 +73,11 @@ final class DiskWatch {
   /** The disk as an array uses it, looked after by this watch. */
   MemberDevice guard(BlockDevice disk) {
     return disk instanceof MemberDevice guarded ? guarded : new MemberDevice(disk, this, env);
+  }
+
+  /** Counts the started requests that have a thread, because their disk could not begin them. */
+  AtomicInteger threads() {
+    return threads;
   }
 
   /** How long reads of the array's members take. */

@@ -237,6 +237,11 @@ final class MemberDevice extends DiskWrapper {
     return env;
   }
 
+  /** As {@link DiskWatch#threads}. */
+  AtomicInteger threads() {
+    return watch.threads();
+  }
+
   void readTook(long nanos) {
     watch.reads().took(nanos);
   }

@@ -15,12 +15,15 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Clients' requests that begin without waiting, many with one {@link Batch#submit}, and end without
- * a thread of their own. They keep to all that {@link ArrayData} keeps to; a request that would
- * have to wait does not begin here, and one that fails goes on there, with its range and bits kept.
+ * a thread of their own. They keep to all that {@link ArrayData} keeps to; one that waits for more
+ * than bits is not begun here, and one that fails goes on there, with its range and bits kept.
  *
  * <p>Units: bytes of the array, in whole sectors of the members.
  */
 final class StartedRequests {
+  /** Beyond so many, requests wait for the threads of their server, which has a limit. */
+  static final int MOST_THREADS = 256;
+
   private final ArrayParts parts;
   private final ArrayData data;
   private final IoGate gate;
@@ -41,6 +44,9 @@ final class StartedRequests {
   boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int length = buffer.remaining();
     if (length == 0 || !data.isAligned(offset, length) || !data.isInside(offset, length)) {
+      return false;
+    }
+    if (parts.watch().threads().get() >= MOST_THREADS) {
       return false;
     }
     boolean started =

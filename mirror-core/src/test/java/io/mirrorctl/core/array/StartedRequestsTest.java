@@ -28,6 +28,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
@@ -87,6 +88,42 @@ class StartedRequestsTest {
   private void assertDone(int requests) throws InterruptedException {
     for (int i = 0; i < requests; i++) {
       assertThat(outcomes.take()).isEqualTo(Transfer.Outcome.DONE);
+    }
+  }
+
+  @Test
+  void disksThatCanBeginNothingGetNoThreadsWithoutEnd() throws Exception {
+    List<SimDisk> plain = ArrayRig.newDisks(2);
+    try (LocalMirror other = ArrayRig.assemble(ArrayOptions.DEFAULT, plain)) {
+      var answer = new CountDownLatch(1);
+      for (SimDisk disk : plain) {
+        disk.hook(operation -> {
+          if (operation.kind() == SimOperation.Kind.READ) {
+            SharedRig.awaitUninterruptibly(answer);
+          }
+        });
+      }
+      int started = 0;
+      try {
+        for (int i = 0; i < 2 * StartedRequests.MOST_THREADS; i++) {
+          ByteBuffer into = ByteBuffer.allocate(BLOCK);
+          started += other.device().start(batch, 0, into, Transfer.read(outcomes::add)) ? 1 : 0;
+          batch.submit();
+        }
+      } finally {
+        answer.countDown();
+      }
+      assertThat(started).isEqualTo(StartedRequests.MOST_THREADS);
+      for (int i = 0; i < started; i++) {
+        var _ = outcomes.take();
+      }
+      Awaitility.await("it starts requests again")
+          .until(() ->
+              other
+                  .device()
+                  .start(batch, 0, ByteBuffer.allocate(BLOCK), Transfer.read(outcomes::add)));
+      batch.submit();
+      var _ = outcomes.take();
     }
   }
 
