@@ -230,7 +230,9 @@ public class LunState implements Closeable {
         exclusive = false;
         if (settled) {
           obstacle = "a disk does not answer requests of this node";
-          commands.rest();
+          if (!isPast(deadline)) {
+            commands.rest();
+          }
         } else {
           obstacle = "what a dead node had in use is not taken over yet";
         }
