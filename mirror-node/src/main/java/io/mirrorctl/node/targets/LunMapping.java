@@ -13,6 +13,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Supplier;
 
 /** Makes one array a LUN of a target, as {@code target map} does. */
 final class LunMapping {
@@ -53,14 +54,16 @@ final class LunMapping {
   /**
    * Returns the number of the LUN.
    *
-   * @param connected the initiators that may have a disk of the target open
+   * @param connected the initiators that may have a disk of the target open; asked after the disks,
+   *     which may be slow
    * @param beforeOthersKnow runs when the unit is there, before the change is kept
    */
-  int make(List<String> connected, ServedTargets.Keep beforeOthersKnow) throws IOException {
+  int make(Supplier<List<String>> connected, ServedTargets.Keep beforeOthersKnow)
+      throws IOException {
     UUID uuid = array.uuid();
     LunNumbers numbers = store.numbers(record.name());
     Origin origin = origin();
-    int number = number(numbers, origin, connected);
+    int number = number(numbers, origin, connected.get());
     TargetRecord.Lun lun = shaped(number);
     TargetRecord now = record.with(lun);
     if (!lun.sharedWithNbd()) {

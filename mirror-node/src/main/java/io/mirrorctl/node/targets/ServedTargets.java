@@ -86,7 +86,11 @@ final class ServedTargets {
   /** Begins with what is kept. If that fails, the next call goes on with what is missing. */
   void load() throws IOException {
     if (!loaded) {
-      follow(store().read());
+      for (TargetRecord record : store().read()) { // removes none: that would release its LUNs
+        if (record.hasMode() == source.isJoint() && !all.containsKey(record.name())) {
+          add(record);
+        }
+      }
       loaded = true;
     }
   }
