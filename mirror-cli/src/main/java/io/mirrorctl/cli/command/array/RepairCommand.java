@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -50,7 +51,7 @@ public final class RepairCommand extends ArraySubcommand {
           console.print(ScrubReports.of(console, array(), before));
           return breakOff.ends(ExitCode.FAILED);
         }
-        refuseIfWrong(source.get(), before);
+        refuseIfWrong(array(), source.get(), before);
       }
       ScrubResult result = follow(console, new NodeRequest.Scrub(array(), true, source));
       console.print(ScrubReports.of(console, array(), result));
@@ -72,12 +73,18 @@ public final class RepairCommand extends ArraySubcommand {
         && array.members().stream().anyMatch(member -> member.path().equals(disk));
   }
 
-  private void refuseIfWrong(String disk, ScrubResult found) throws CommandException {
+  static void refuseIfWrong(String array, String disk, ScrubResult found) throws CommandException {
     if (wasProvedWrong(disk, found)) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "checksums prove data of %s wrong, and --from would copy it over the right data; add --force if you want that, or keep the right data: mirrorctl repair %s"
-              .formatted(disk, array()));
+              .formatted(disk, array));
+    }
+    if (found.mismatches().size() >= ScrubReport.MOST_RANGES && found.provenBytes() > 0) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "the disks differ in too many places to tell whether %s is right in all; add --force to copy it anyway, or keep the right data: mirrorctl repair %s"
+              .formatted(disk, array));
     }
   }
 
