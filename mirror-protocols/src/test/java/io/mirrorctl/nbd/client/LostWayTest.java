@@ -53,7 +53,9 @@ class LostWayTest {
     if (hold != null) {
       hold.release();
     }
-    server.close();
+    if (server != null) { // else the test was skipped
+      server.close();
+    }
   }
 
   private static byte[] block(int value) {
