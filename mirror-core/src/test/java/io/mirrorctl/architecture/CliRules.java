@@ -4,7 +4,7 @@ import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 
 import java.util.List;
 
-/** What the command may use: see the arrows in ARCHITECTURE.md. */
+/** What the command may use: see the map in ARCHITECTURE.md. */
 public final class CliRules {
   private CliRules() {}
 

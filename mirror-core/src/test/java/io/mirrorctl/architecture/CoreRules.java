@@ -14,7 +14,7 @@ import java.nio.channels.SelectableChannel;
 import java.nio.channels.Selector;
 import java.util.List;
 
-/** What the engine may use: see the arrows in ARCHITECTURE.md. */
+/** What the engine may use: see the map in ARCHITECTURE.md. */
 public final class CoreRules {
   /** The packages of the engine; each uses itself and those before it. */
   static final List<String> LAYERS =

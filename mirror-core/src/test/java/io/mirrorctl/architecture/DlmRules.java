@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Future;
 
-/** What the lock manager may use: see the arrows in ARCHITECTURE.md. */
+/** What the lock manager may use: see the map in ARCHITECTURE.md. */
 public final class DlmRules {
   static final String[] ZOOKEEPER = {"org.apache.curator..", "org.apache.zookeeper.."};
 

@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
-/** What the node may use, which programs embed: see the arrows in ARCHITECTURE.md. */
+/** What the node may use, which programs embed: see the map in ARCHITECTURE.md. */
 public final class NodeRules {
   /** The packages of servers, and which of the others each may use. */
   static final Map<String, List<String>> SERVERS =

@@ -1,5 +1,5 @@
 /**
- * Lock modes and the rules by which locks are granted.
+ * Cluster-wide locks: lockspaces, grants and purges.
  *
  * <p>API: {@link Lockspace}, {@link Lock}, {@link LockMode}, {@link LockRequest}, {@link
  * LockOutcome}, {@link Grant}, {@link ValueBlock}, {@link BlockingCallback}, {@link

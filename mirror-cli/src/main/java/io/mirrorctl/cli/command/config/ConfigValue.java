@@ -15,6 +15,8 @@ import org.jspecify.annotations.Nullable;
 public sealed interface ConfigValue {
 
   /**
+   * A line of a file.
+   *
    * @param line counted from 1
    */
   record Place(Path file, int line) {
