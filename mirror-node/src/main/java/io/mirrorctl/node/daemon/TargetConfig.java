@@ -31,6 +31,15 @@ public record TargetConfig(
     wanted = List.copyOf(wanted);
   }
 
+  /** With as many sessions as there is memory for. */
+  public TargetConfig(
+      List<Endpoint.Tcp> portals,
+      Optional<Path> directory,
+      Optional<LinkConfig> interlink,
+      List<WantedTarget> wanted) {
+    this(portals, directory, interlink, OptionalInt.empty(), wanted);
+  }
+
   /** Without an interlink. */
   public TargetConfig(
       List<Endpoint.Tcp> portals, Optional<Path> directory, List<WantedTarget> wanted) {
