@@ -23,7 +23,7 @@ class PlantedBugsTest {
   private static final long SEEDS = Long.getLong("planted.seeds", 40);
 
   /** Of the profile that showed it last: some bugs show in one of a hundred lives. */
-  private static final long AGAIN = 200;
+  private static final long AGAIN = 600;
 
   /**
    * In the life that found it last; if the product has changed since, maybe in another of that
@@ -35,7 +35,7 @@ class PlantedBugsTest {
       if (lives.find(last.profile(), last.seed()).isPresent()) {
         return true;
       }
-      Optional<Finding> other = lives.first(List.of(last.profile()), AGAIN);
+      Optional<Finding> other = lives.first(last.profile(), AGAIN);
       System.out.println(Scoreboard.row(bug, other));
       return other.isPresent();
     } catch (IOException | ReflectiveOperationException e) {

@@ -24,6 +24,14 @@ final class PlantedLives {
         .map(what -> new Finding(profile, seed, what));
   }
 
+  /** In the first life of a profile that shows it; runs no later one, and none beside it. */
+  Optional<Finding> first(String profile, long limit) {
+    return LongStream.rangeClosed(1, limit)
+        .mapToObj(seed -> find(profile, seed))
+        .flatMap(Optional::stream)
+        .findFirst();
+  }
+
   /** In one of the lives of these profiles, with the lowest seed from 1 to the limit. */
   Optional<Finding> first(List<String> profiles, long limit) {
     return LongStream.range(0, limit * profiles.size())
