@@ -15,7 +15,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class CurrentNode {
   /**
-   * A connection to a node: that one and no other, as each has a device of its own.
+   * One connection to a node. A later connection has another device.
    *
    * @param way which of the ways to the array it has taken
    */

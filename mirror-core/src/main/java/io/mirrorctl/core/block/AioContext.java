@@ -213,7 +213,7 @@ final class AioContext {
     private boolean closed;
 
     /**
-     * @param requests that one may have under way
+     * @param requests how many each context may have under way
      * @param most how many there may be; beyond them threads share that of all
      */
     OwnContexts(int requests, int most) {
@@ -221,7 +221,7 @@ final class AioContext {
       this.most = most;
     }
 
-    /** Requests that one may have under way. */
+    /** How many requests each context may have under way. */
     int requests() {
       return requests;
     }

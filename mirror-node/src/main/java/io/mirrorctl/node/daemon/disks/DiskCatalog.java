@@ -64,9 +64,9 @@ public record DiskCatalog(
   }
 
   /**
-   * All that one decision goes by. The named disks are read at once. Each wider circle is read when
-   * the decision first needs it, and never again: a silent disk of another array must not delay an
-   * array that is whole.
+   * The disks that a decision uses. The named disks are read at once. Each wider circle is read
+   * when the decision first needs it, and never again: a silent disk of another array must not
+   * delay an array that is whole.
    */
   final class Look {
     private final List<String> names;
