@@ -104,10 +104,14 @@ class BitmapStressTest {
           storage.writeData(chunk);
         }
         LockSupport.parkNanos(10_000);
+        boolean onAllMembers = random.nextInt(50) > 0;
         for (long chunk = first; chunk <= last; chunk++) {
           storage.writeData(chunk);
+          if (!onAllMembers) {
+            storage.missed(chunk);
+          }
         }
-        bitmap.endWrite(range, random.nextInt(50) > 0);
+        bitmap.endWrite(range, onAllMembers);
       }
     }
   }
@@ -117,8 +121,11 @@ class BitmapStressTest {
     while (next.isPresent()) {
       long chunk = next.getAsLong();
       if (bitmap.startSync(chunk)) {
-        storage.copyData(chunk);
-        bitmap.endSync(chunk, chunk % 7 > 0 || !storage.faults);
+        boolean copied = chunk % 7 > 0 || !storage.faults;
+        if (copied) {
+          storage.copyData(chunk);
+        }
+        bitmap.endSync(chunk, copied);
       }
       next = bitmap.nextNeeded(chunk + 1);
     }
@@ -129,6 +136,8 @@ class BitmapStressTest {
     bitmap.markNeeded(SectorRange.ofLength(30720 * 8, 8));
     if (bitmap.header().events() % 50 == 0) {
       bitmap.rewriteAll();
+    }
+    if (bitmap.header().events() % 10 == 0) {
       bitmap.markDirtyNeeded();
     }
   }

@@ -4,6 +4,8 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
 import java.util.List;
 import java.util.OptionalLong;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
@@ -13,12 +15,13 @@ import java.util.concurrent.locks.LockSupport;
 
 /**
  * A storage under many threads that checks each image when it lands: no two at once, and no bit is
- * lost before the last data of its chunk was flushed.
+ * lost before its chunk is equal on the members, and flushed.
  */
 final class CheckingStorage implements BitmapStorage {
   private final BitmapGeometry geometry;
   private final byte[] slot;
   private final AtomicLongArray dataWritten;
+  private final Set<Long> unequal = ConcurrentHashMap.newKeySet();
   private final AtomicLong clock = new AtomicLong();
   private final AtomicBoolean busy = new AtomicBoolean();
 
@@ -53,14 +56,25 @@ final class CheckingStorage implements BitmapStorage {
   /** Data of this chunk went to the members; its bit must be durable. */
   void writeData(long chunk) {
     check(bit(chunk), "data written without a durable bit", chunk);
-    copyData(chunk);
+    changed(chunk);
+  }
+
+  /** A write that is still open has missed a member. */
+  void missed(long chunk) {
+    unequal.add(chunk);
   }
 
   /**
-   * Data of this chunk was copied between the members. Its bit need not be durable: a chunk may be
-   * marked while its first write still waits, and then its members do not differ.
+   * This chunk was copied between the members. If they were equal, nothing has changed and no bit
+   * is needed: a chunk may be marked, and copied, while a page without its bit is still under way.
    */
   void copyData(long chunk) {
+    if (unequal.remove(chunk)) {
+      changed(chunk);
+    }
+  }
+
+  private void changed(long chunk) {
     dataWritten.set((int) chunk, clock.incrementAndGet());
   }
 
@@ -106,6 +120,7 @@ final class CheckingStorage implements BitmapStorage {
           for (int bit = 0; bit < 8; bit++) {
             long chunk = (i - BitmapGeometry.HEADER_BYTES) * 8L + bit;
             boolean lost = (before[i] & ~slot[i] & (1 << bit)) != 0;
+            check(!lost || !unequal.contains(chunk), "bit lost while the members differ", chunk);
             check(
                 !lost || dataWritten.get((int) chunk) <= flushed,
                 "bit lost before the flush",
