@@ -3,15 +3,17 @@ package io.mirrorctl.dlm.zookeeper;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import java.io.IOException;
+import java.io.OutputStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.security.KeyStore;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 
-/** Keys and certificates as an operator would make them, by the JDK's keytool. */
+/** Keys from the JDK's keytool, and stores that trust them. */
 final class TlsFiles {
   private static final String PASSWORD = "changeit-7";
 
@@ -45,25 +47,15 @@ final class TlsFiles {
 
   /** A trust store that believes the key of that name alone. */
   Path trustIn(String name) throws Exception {
-    Path certificate = directory.resolve(name + ".cer");
+    char[] secret = PASSWORD.toCharArray();
+    KeyStore own = KeyStore.getInstance(directory.resolve(name + ".p12").toFile(), secret);
+    KeyStore trust = KeyStore.getInstance("PKCS12");
+    trust.load(null, null);
+    trust.setCertificateEntry(name, own.getCertificate(name));
     Path store = directory.resolve("trust-" + name + ".p12");
-    keytool(
-        "-exportcert",
-        "-alias",
-        name,
-        "-keystore",
-        directory.resolve(name + ".p12").toString(),
-        "-file",
-        certificate.toString());
-    keytool(
-        "-importcert",
-        "-noprompt",
-        "-alias",
-        name,
-        "-keystore",
-        store.toString(),
-        "-file",
-        certificate.toString());
+    try (OutputStream out = Files.newOutputStream(store)) {
+      trust.store(out, secret);
+    }
     return store;
   }
 
@@ -86,6 +78,7 @@ final class TlsFiles {
   private static void keytool(String... arguments) throws Exception {
     List<String> command = new ArrayList<>();
     command.add(Path.of(System.getProperty("java.home"), "bin", "keytool").toString());
+    command.add("-J-XX:TieredStopAtLevel=1");
     command.addAll(Arrays.asList(arguments));
     command.addAll(List.of("-storepass", PASSWORD, "-storetype", "PKCS12"));
     Process process = new ProcessBuilder(command).redirectErrorStream(true).start();

@@ -57,9 +57,10 @@ record LunNumbers(ImmutableList<Former> former) {
     if (own.isPresent() && !taken.contains(own.getAsInt())) {
       return own;
     }
+    Set<Integer> had = former.stream().map(Former::number).collect(toImmutableSet());
     OptionalInt fresh =
         IntStream.rangeClosed(0, TargetRecord.HIGHEST_LUN)
-            .filter(number -> !taken.contains(number) && !has(number))
+            .filter(number -> !taken.contains(number) && !had.contains(number))
             .findFirst();
     return fresh.isPresent()
         ? fresh

@@ -3,6 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.env.Env;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -56,9 +57,10 @@ class LunNumbersTest {
   }
 
   /** Hosts keep disks open that they have seen, until they log out. */
+  @Tag("seeds")
   @Test
   void noHostEverReachesAnotherArrayThanItMeans() {
-    for (int seed = 0; seed < 50; seed++) {
+    for (int seed = 0; seed < Seeds.count(50); seed++) {
       SplittableGenerator random = Env.seeded(seed);
       LunNumbers numbers = LunNumbers.NONE;
       Map<Integer, UUID> luns = new HashMap<>();

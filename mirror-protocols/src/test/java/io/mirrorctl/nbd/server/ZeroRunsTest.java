@@ -2,14 +2,18 @@ package io.mirrorctl.nbd.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.Seeds;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Random;
-import org.junit.jupiter.api.RepeatedTest;
-import org.junit.jupiter.api.RepetitionInfo;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
 
 class ZeroRunsTest {
+  private static final ByteBuffer ZEROES = ByteBuffer.allocate(8 << 20);
 
   @Test
   void nothingButZeroesIsOneHoleWhateverTheLength() {
@@ -35,9 +39,15 @@ class ZeroRunsTest {
     assertThat(ZeroRuns.of(data)).containsExactly(new Reply.Run(0, 4096, false));
   }
 
-  @RepeatedTest(200)
-  void runsCoverEverythingOnceAndHolesAreZero(RepetitionInfo repetition) {
-    var random = new Random(repetition.getCurrentRepetition());
+  static LongStream seeds() {
+    return Seeds.of(200);
+  }
+
+  @Tag("seeds")
+  @ParameterizedTest
+  @MethodSource("seeds")
+  void runsCoverEverythingOnceAndHolesAreZero(long seed) {
+    var random = new Random(seed);
     ByteBuffer data = ByteBuffer.allocateDirect(1 + random.nextInt(8 << 20));
     for (int i = random.nextInt(200); i > 0; i--) {
       data.put(random.nextInt(data.capacity()), (byte) 1);
@@ -49,10 +59,10 @@ class ZeroRunsTest {
       assertThat(run.start()).isEqualTo(at);
       assertThat(run.length()).isPositive();
       at += run.length();
-      for (int i = run.start(); run.zero() && i < at; i++) {
-        if (data.get(i) != 0) {
-          throw new AssertionError("byte " + i + " is not zero in " + run);
-        }
+      if (run.zero()) {
+        assertThat(data.slice(run.start(), run.length()).mismatch(ZEROES.slice(0, run.length())))
+            .as("the first byte that is not zero in %s", run)
+            .isEqualTo(-1);
       }
     }
     assertThat(at).isEqualTo(data.capacity());
