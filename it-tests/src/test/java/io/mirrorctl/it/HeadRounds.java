@@ -87,16 +87,16 @@ final class HeadRounds {
     if (disksFail) {
       heads.failDisks();
     }
+    luns.forEach(SharedLun::hurry);
     long begun = System.nanoTime();
     round.trouble.begin(heads, round.victim);
-    luns.forEach(SharedLun::calmDown);
     round.trouble.awaitMove(heads, round.victim);
     long took = Duration.ofNanos(System.nanoTime() - begun).toMillis();
     luns.forEach(SharedLun::awaitWrites);
     heads.mendDisks();
     luns.forEach(SharedLun::hurry);
     round.trouble.end(heads, round.victim);
-    luns.forEach(SharedLun::calmDown);
+    luns.forEach(SharedLun::hurry);
     heads.awaitDisks();
     heads.awaitAllUp();
     for (SharedLun lun : luns) {

@@ -20,6 +20,8 @@ final class Jvm {
   static List<String> mirrorctl() {
     return java(
         "-XX:SharedArchiveFile=" + BUILD.get().resolve("mirrorctl.jsa"),
+        "-XX:+UnlockDiagnosticVMOptions",
+        "-XX:ArchiveRelocationMode=0",
         "-cp",
         BUILD.get().resolve("mirror-cli.jar").toString(),
         Main.class.getName());
@@ -35,6 +37,7 @@ final class Jvm {
         .add(Path.of(System.getProperty("java.home"), "bin", "java").toString())
         .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
         .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+        .add("-XX:CompileThresholdScaling=4", "-Djdk.reflect.useNativeAccessorOnly=true")
         .add("-Xlog:disable") // nothing about the archive in the logs that tests read
         .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
         .add(arguments)

@@ -28,22 +28,20 @@ final class NumberedWriter implements AutoCloseable {
   private static final Duration REST = Duration.ofMillis(2);
 
   private static final Duration UNWATCHED_REST = Duration.ofMillis(40);
-  private static final int WATCHED_WRITES = 300;
 
   private final NbdDevice client;
   private final long start;
-  private final Duration rest;
+  private final Pace pace;
   private final AtomicLongArray sent = new AtomicLongArray(BLOCKS);
   private final AtomicLongArray acknowledged = new AtomicLongArray(BLOCKS);
   private final CompletableFuture<Optional<IOException>> ended;
   private volatile long count;
-  private volatile long watchedUntil = WATCHED_WRITES;
   private volatile boolean stopped;
 
   private NumberedWriter(NbdDevice client, long start, Duration rest) {
     this.client = client;
     this.start = start;
-    this.rest = rest;
+    this.pace = new Pace(rest, Comparators.max(rest, UNWATCHED_REST));
     this.ended = CompletableFuture.supplyAsync(this::writeUntilTheEnd, Env.system().io());
   }
 
@@ -65,13 +63,11 @@ final class NumberedWriter implements AutoCloseable {
         write(client, start, block, number);
         acknowledged.set(block, number);
         count = number;
-        Thread.sleep(number < watchedUntil ? rest : Comparators.max(rest, UNWATCHED_REST));
+        pace.rest();
       }
       return Optional.empty();
     } catch (IOException e) {
       return Optional.of(e);
-    } catch (InterruptedException e) {
-      throw new AssertionError(e);
     }
   }
 
@@ -86,7 +82,7 @@ final class NumberedWriter implements AutoCloseable {
 
   /** How many writes were acknowledged. */
   long count() {
-    watchedUntil = count + WATCHED_WRITES;
+    pace.hurry();
     return count;
   }
 

@@ -101,6 +101,7 @@ class PreemptedHostsIT {
     trouble.strike(heads, victim);
     answers.forEach(CompletableFuture::join);
     trouble.end(heads, victim);
+    luns.forEach(ReservedLun::hurry);
     heads.awaitAllUp();
     for (ReservedLun lun : luns) {
       lun.stopAndCheck();

@@ -8,13 +8,12 @@ import io.mirrorctl.it.JointHeads.Lun;
 import io.mirrorctl.it.LibiscsiSession.Answer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.locks.LockSupport;
 
 /**
  * Initiators that have reserved a LUN together, and write by both heads, until another one shuts
@@ -43,9 +42,10 @@ final class ReservedLun implements AutoCloseable {
   private final MultipathDisk survivor;
   private final List<Victim> victims = new ArrayList<>();
 
-  /** Writes as fast as it is answered, whatever the answer is. */
+  /** Writes on and on, whatever the answer is. */
   private static final class Victim {
     private final MultipathDisk disk;
+    private final Pace pace = new Pace(Duration.ofMillis(2), Duration.ofMillis(50));
     private final AtomicLong written = new AtomicLong();
     private final AtomicLong refused = new AtomicLong();
     private CompletableFuture<Void> end = CompletableFuture.completedFuture(null);
@@ -76,11 +76,12 @@ final class ReservedLun implements AutoCloseable {
       int status = disk.write((long) block * BLOCK, filled(1, VICTIM)).status();
       assertThat(status).isIn(RawIscsi.GOOD, RawIscsi.RESERVATION_CONFLICT, TASK_ABORTED);
       (status == RawIscsi.GOOD ? written : refused).incrementAndGet();
-      LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(2)); // the nodes need some time too
+      pace.rest();
     }
 
     /** Returns when some more of its writes have ended in this way. */
     private void awaitMore(AtomicLong count) {
+      pace.hurry();
       long before = count.get();
       await()
           .atMost(GiveUp.AFTER)
@@ -154,8 +155,14 @@ final class ReservedLun implements AutoCloseable {
     victims.forEach(victim -> victim.awaitMore(victim.written));
   }
 
+  /** Something is about to happen: it is to meet many writes. */
+  void hurry() {
+    victims.forEach(victim -> victim.pace.hurry());
+  }
+
   /** Shuts the victims out, and writes everywhere once that was answered. */
   void preempt() throws IOException {
+    hurry();
     if (isRefused(survivor.command(out(PREEMPT), keys(SURVIVOR, VICTIM), 0))) {
       assertThat(keys(READ_KEYS)).isNotEmpty().containsOnly((long) SURVIVOR);
     }

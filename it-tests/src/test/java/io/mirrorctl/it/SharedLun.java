@@ -10,29 +10,23 @@ import java.time.Duration;
 import java.util.List;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.locks.LockSupport;
 
 /**
  * Initiators that use a LUN by both heads at once: one writes by the master, one by whichever head
  * it has found first, and one reads what is there by the other one.
- *
- * <p>Their users think between requests, and leave the nodes some processor time: little while
- * something is about to happen to the heads, and most of it while all wait for what comes of that.
  */
 final class SharedLun implements AutoCloseable {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
   private static final int MOST_BLOCKS = 16;
-  private static final Duration HURRIED = Duration.ofMillis(20);
-  private static final Duration CALM = Duration.ofMillis(200);
 
   private final Lun lun;
   private final List<MultipathDisk> writing;
   private final MultipathDisk reading;
   private final WriteLedger ledger;
+  private final Pace pace = new Pace(Duration.ofMillis(20), Duration.ofMillis(400));
   private CrashWriters writers;
   private CompletableFuture<Void> reader;
   private volatile boolean stopped;
-  private volatile Duration thought = HURRIED;
 
   /** A disk whose users think after each request. */
   private final class Unhurried implements RawDisk {
@@ -43,7 +37,7 @@ final class SharedLun implements AutoCloseable {
     }
 
     private int think(int result) {
-      LockSupport.parkNanos(thought.toNanos());
+      pace.rest();
       return result;
     }
 
@@ -119,11 +113,7 @@ final class SharedLun implements AutoCloseable {
 
   /** Something is about to happen: it is to meet many requests. */
   void hurry() {
-    thought = HURRIED;
-  }
-
-  void calmDown() {
-    thought = CALM;
+    pace.hurry();
   }
 
   private void read(SplittableRandom random) throws IOException {

@@ -6,7 +6,6 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.stream.Stream;
 
 /**
  * What clients wrote to an array and what they were told of it; judges what may be there after a
@@ -236,9 +235,10 @@ final class WriteLedger {
       ByteBuffer sector = data.slice(i * SECTOR, SECTOR);
       long content = sector.getLong(8);
       long number = firstSector + i;
-      boolean whole =
-          Stream.iterate(0, at -> at < SECTOR, at -> at + TAG_BYTES)
-              .allMatch(at -> isTag(sector, at, content, number));
+      boolean whole = true;
+      for (int at = 0; at < SECTOR; at += TAG_BYTES) {
+        whole &= isTag(sector, at, content, number);
+      }
       if (!whole) {
         byte[] bytes = new byte[TAG_BYTES];
         sector.get(0, bytes);
