@@ -25,6 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
  * same moment, each in the middle of what it does.
  */
 @Tag("proof")
+@Tag("safety")
 class ClustermdIT {
   private static final int ON_ONE_PAIR = 8;
 

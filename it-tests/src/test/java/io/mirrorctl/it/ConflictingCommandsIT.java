@@ -40,6 +40,7 @@ import org.junit.jupiter.api.io.TempDir;
  * members are equal at the end.
  */
 @Tag("proof")
+@Tag("safety")
 class ConflictingCommandsIT {
   private static final long DISK_BYTES = 12 << 20;
   private static final int BLOCK = 4096;

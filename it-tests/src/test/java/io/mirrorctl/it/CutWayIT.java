@@ -22,6 +22,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** One of two nodes loses its connection to a disk server, which the other one still reaches. */
 @Tag("proof")
+@Tag("safety")
 class CutWayIT {
   private static final long PART = 4 << 20;
   private static final long ENOUGH = 100;

@@ -19,6 +19,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** An array that two nodes have in use gets another size, and then another kind of bitmap. */
 @Tag("proof")
+@Tag("safety")
 class GrowIT {
   private static final int BLOCK = 4096;
 

@@ -14,10 +14,12 @@ import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Arrays with a disk that neither answers nor fails. */
+@Tag("safety")
 class HungDiskIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final int MIB = 1 << 20;

@@ -29,6 +29,7 @@ import tools.jackson.databind.JsonNode;
 
 /** Arrays of the Linux kernel under a real node, and arrays of ours under the real kernel. */
 @Tag("proof")
+@Tag("safety")
 class KernelFixturesIT {
   @TempDir Path directory;
 

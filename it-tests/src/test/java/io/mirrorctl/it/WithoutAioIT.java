@@ -19,6 +19,7 @@ import tools.jackson.databind.json.JsonMapper;
 
 /** Nodes on hosts that refuse Linux AIO, or a part of it. */
 @Tag("proof")
+@Tag("safety")
 class WithoutAioIT {
   private static final long MEMBER_BYTES = 16 << 20;
   private static final int WRITERS = 4;

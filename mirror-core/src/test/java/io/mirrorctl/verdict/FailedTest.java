@@ -30,6 +30,12 @@ record FailedTest(String test, String name, String error, String trace) {
   /** Tag of classes whose failed checks mean lost data, order, locks or fences. */
   static final String SAFETY = "safety";
 
+  /** Packages that check little else, so that their classes need no tag and cannot lack it. */
+  private static final Pattern PACKAGES_OF_SAFETY =
+      Pattern.compile(
+          "io\\.mirrorctl\\.(core\\.(array|bitmap|block|resync)"
+              + "|dlm(\\.(cluster|lock|member|message|simulation))?)");
+
   private static final int LONGEST_REASON = 300;
   private static final Pattern COMPARED_BYTES = Pattern.compile("\\bbytes\\[\\d+: ");
   private static final Pattern INNER =
@@ -77,16 +83,22 @@ record FailedTest(String test, String name, String error, String trace) {
 
   /**
    * Whether a check of data, order, locks or fencing failed: any comparison of bytes, and any check
-   * of a class with the tag {@value #SAFETY}. A wait that was given up is none, as what was awaited
-   * may have come later.
+   * of a class of safety, by its package or the tag {@value #SAFETY}. A wait that was given up is
+   * none, as what was awaited may have come later.
    */
   boolean isLoss() throws ClassNotFoundException {
     return COMPARED_BYTES.matcher(trace).find() || (isOfSafety() && isFailedCheck());
   }
 
+  static boolean isOfSafety(String packageName) {
+    return PACKAGES_OF_SAFETY.matcher(packageName).matches();
+  }
+
   private boolean isOfSafety() throws ClassNotFoundException {
-    return AnnotationSupport.findRepeatableAnnotations(load(test), Tag.class).stream()
-        .anyMatch(tag -> tag.value().equals(SAFETY));
+    Class<?> type = load(test);
+    return isOfSafety(type.getPackageName())
+        || AnnotationSupport.findRepeatableAnnotations(type, Tag.class).stream()
+            .anyMatch(tag -> tag.value().equals(SAFETY));
   }
 
   private boolean isFailedCheck() throws ClassNotFoundException {

@@ -105,6 +105,13 @@ class SecondRunTest {
     assertThat(failure(FailsOnce.class, check).isLoss()).isFalse();
   }
 
+  @Test
+  void theTestsOfTheBitmapNeedNoTagForThat() throws Exception {
+    Class<?> untagged = Class.forName("io.mirrorctl.core.bitmap.BitmapStressTest");
+
+    assertThat(failure(untagged, comparison("bit lost", null)).isLoss()).isTrue();
+  }
+
   private FailedTest failure(Class<?> test, Throwable thrown) throws Exception {
     report(test, thrown);
     return FailedTest.in(directory, begin).stream()

@@ -117,9 +117,14 @@ class TestGroupsTest {
         }
       }
       assertThat(sources).as("tests that each build runs: %s", row).anyMatch(TestGroupsTest::runs);
-      assertThat(sources).as("tests of safety: %s", row).anyMatch(s -> s.contains("\"safety\""));
+      assertThat(sources).as("tests of safety: %s", row).anyMatch(TestGroupsTest::isOfSafety);
     }
     assertThat(rows).hasSizeGreaterThan(30);
+  }
+
+  private static boolean isOfSafety(String source) {
+    return source.contains("@Tag(\"safety\")")
+        || FailedTest.isOfSafety(source.substring("package ".length(), source.indexOf(';')));
   }
 
   private static boolean runs(String source) {

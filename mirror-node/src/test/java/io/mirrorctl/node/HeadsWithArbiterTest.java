@@ -14,10 +14,12 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two heads that do not reach each other any more, and an arbiter that has one of them go on. */
+@Tag("safety")
 class HeadsWithArbiterTest {
   @TempDir private Path directory;
 

@@ -25,6 +25,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes of a cluster that serve a target at the same time, as initiators see them. */
+@Tag("safety")
 class JointHeadsTest {
   private static final String TARGET = IscsiHosts.TARGET;
 

@@ -31,6 +31,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 
 /** What becomes of a LUN that two nodes serve together, when one of them or both lose something. */
 @Tag("proof")
+@Tag("safety")
 class JointOutcomesTest {
   private static final String UNAVAILABLE = "status 2, sense 2/040c";
 

@@ -15,9 +15,11 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
+@Tag("safety")
 class HeadsOverZooKeeperTest {
   private static final UUID ARRAY = new UUID(3, 4);
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());

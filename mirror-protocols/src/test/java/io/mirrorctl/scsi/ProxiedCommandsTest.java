@@ -34,10 +34,12 @@ import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two heads of a unit: what comes to the second one the first one carries out. */
+@Tag("safety")
 class ProxiedCommandsTest {
   private static final int BLOCK = 512;
   private static final String WRITE_ONE = "2a 00 00000005 00 0001 00";

@@ -18,13 +18,11 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** Arrays of which a disk is missing, spoilt, another array's, or was replaced. */
-@Tag("safety")
 class AbsentMembersTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);

@@ -12,10 +12,8 @@ import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.Nested;
-import org.junit.jupiter.api.Tag;
 
 /** An array is a block device like any other. */
-@Tag("safety")
 class ArrayDeviceContractTest {
 
   private static BlockDevice array(int sector, Set<DeviceFeature> features) throws IOException {

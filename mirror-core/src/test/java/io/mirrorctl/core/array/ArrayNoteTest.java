@@ -15,13 +15,11 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** What an array's user keeps on its disks goes where they go. */
-@Tag("safety")
 class ArrayNoteTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 

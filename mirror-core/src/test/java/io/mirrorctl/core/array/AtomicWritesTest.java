@@ -24,11 +24,9 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** What {@link RedoCrashTest} does not show: other clients, errors, and what operators do. */
-@Tag("safety")
 class AtomicWritesTest {
   private static final int AT = 1024;
   private static final int LENGTH = 2048;

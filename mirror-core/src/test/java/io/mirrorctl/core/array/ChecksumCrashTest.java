@@ -18,7 +18,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Every outcome of a power cut leaves only true checksums (I13): {@link ChecksumCrashSearch}. Names
  * such as C1 are those of {@link PlantedChecksumBugsTest}.
  */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class ChecksumCrashTest {
 

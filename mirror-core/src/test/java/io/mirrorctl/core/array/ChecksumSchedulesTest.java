@@ -42,7 +42,6 @@ import java.util.Set;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -50,7 +49,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Orders of events in which careless code calls good data wrong (I13), or wrong data good (I14), on
  * an array that one node uses. Names such as C3 are those of {@link PlantedChecksumBugsTest}.
  */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class ChecksumSchedulesTest {
   private static final ChecksumArea AREA =

@@ -34,12 +34,10 @@ import java.util.List;
 import java.util.Random;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** How an array gets checksums, keeps them and loses them (I13). */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class ChecksumsTest {
 

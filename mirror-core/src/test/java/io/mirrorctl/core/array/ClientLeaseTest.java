@@ -32,13 +32,11 @@ import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** A client gives a connection up while what it sent there waits for its turn. */
-@Tag("safety")
 class ClientLeaseTest {
   private static final int BLOCK = 4096;
 

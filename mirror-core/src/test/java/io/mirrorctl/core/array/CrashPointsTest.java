@@ -17,7 +17,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** {@link CrashSearch} over all short workloads, and over planted bugs, which it has to find. */
-@Tag("safety")
 class CrashPointsTest {
 
   private static void searchAll(BitmapKind kind, int operations) throws IOException {

@@ -17,7 +17,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** {@link CrashRun} for many seeds, and for arrays with a planted bug, which it has to notice. */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class CrashTest {
   private static final long DATA_START = 1 << 20;

@@ -23,7 +23,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /** One member fails at every operation it is ever asked for, one after the other. */
-@Tag("safety")
 class EveryOperationFaultTest {
   private static final ArrayOptions OPTIONS = ArrayOptions.DEFAULT.withRun(true).withForce(true);
 

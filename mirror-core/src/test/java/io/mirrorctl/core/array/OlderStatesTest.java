@@ -23,12 +23,10 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.atomic.AtomicBoolean;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** A disk is put back to what a snapshot has of it, while the others are as the array left them. */
-@Tag("safety")
 class OlderStatesTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 

@@ -28,11 +28,9 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Two hosts that reach the same disks, and each of which has the array for itself. */
-@Tag("safety")
 class OwnershipClaimsTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 

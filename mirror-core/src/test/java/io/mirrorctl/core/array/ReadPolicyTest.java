@@ -28,14 +28,12 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What a read returned is not taken back by a crash (I10), whichever member it was read from. */
-@Tag("safety")
 class ReadPolicyTest {
   private static final ArrayOptions CLUSTERED =
       ArrayOptions.DEFAULT.withReadPolicy(ReadPolicy.CLUSTERED);

@@ -28,7 +28,6 @@ import org.junit.jupiter.params.provider.EnumSource;
 /**
  * Atomic writes, and power cuts at every point of them and of what is done about them afterwards.
  */
-@Tag("safety")
 class RedoCrashTest {
   private static final int FIRST = 3;
   private static final int COUNT = 2;

@@ -22,13 +22,11 @@ import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
  * What an array with a redo area is like when it starts, after all that may have happened to it.
  */
-@Tag("safety")
 class RedoStartTest {
   private static final long DATA_START = 2048;
   private static final long CLIENT_BYTES = RedoBench.SECTORS * 512L;

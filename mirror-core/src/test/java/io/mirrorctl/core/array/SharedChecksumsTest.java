@@ -27,7 +27,6 @@ import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -35,7 +34,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * As {@link ChecksumSchedulesTest}, on an array that three nodes share. One thread acts for all of
  * them, so no node writes where another one has its window.
  */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class SharedChecksumsTest {
   private static final ChecksumArea AREA =

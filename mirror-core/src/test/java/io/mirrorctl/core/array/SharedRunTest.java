@@ -8,7 +8,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** {@link SharedRun} for many seeds. */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class SharedRunTest {
   private static void runAll(LongStream seeds) {

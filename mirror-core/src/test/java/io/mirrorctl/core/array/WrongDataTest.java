@@ -40,14 +40,12 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.FutureTask;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What reads, checks and copies do where a disk does not match its checksums (I14). */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class WrongDataTest {
   private static final SectorRange FIFTH = SectorRange.coveringBytes(5 * BLOCK, BLOCK);

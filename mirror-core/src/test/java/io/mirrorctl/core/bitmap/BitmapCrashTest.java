@@ -21,7 +21,6 @@ import org.junit.jupiter.api.Test;
  * the bit is set on every member in sync: invariant I2, in {@link ModelArray}. The other tests show
  * that the model notices when it is broken.
  */
-@Tag("safety")
 class BitmapCrashTest {
   private static final int OPERATIONS = 1200;
   private static final int RUNS = 25;

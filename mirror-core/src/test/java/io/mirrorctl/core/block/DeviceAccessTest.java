@@ -18,11 +18,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class DeviceAccessTest {
   private static final DeviceAccess EXCLUSIVE = new DeviceAccess.Exclusive();
   private static final DeviceAccess READ_ONLY = new DeviceAccess.ReadOnly();

@@ -6,10 +6,8 @@ import java.io.RandomAccessFile;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.junit.jupiter.api.Nested;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class FileDeviceContractTest {
   static Path sparseFile(Path directory, long bytes) throws Exception {
     Path file = Files.createTempFile(directory, "member", ".img");

@@ -17,12 +17,10 @@ import java.util.Arrays;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.concurrent.Callable;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class FileDeviceTest {
   private static final DeviceAccess EXCLUSIVE = new DeviceAccess.Exclusive();
   private static final DeviceAccess READ_ONLY = new DeviceAccess.ReadOnly();

@@ -12,12 +12,10 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.nio.file.Path;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes that come, use an array together, and leave. */
-@Tag("safety")
 class ClusterArrayTest {
   @TempDir private Path directory;
 

@@ -28,7 +28,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Several nodes that read and write the same blocks, with range locks. */
-@Tag("safety")
 class CoherentRangesTest {
   private static final int BLOCK = 4096;
   private static final int RANGE = 1 << 20;

@@ -27,7 +27,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Disks that two ensembles of ZooKeeper, or a node without one, have in use (schedule R25). */
-@Tag("safety")
 class ForeignClaimTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 

@@ -27,7 +27,6 @@ import org.junit.jupiter.api.io.TempDir;
  * and a member is failed and taken back. Whatever was acknowledged is read, same or newer, through
  * any node, and in the end the members are equal.
  */
-@Tag("safety")
 class SharedArrayStormTest {
   private static final int NODES = 3;
   private static final int BLOCK = 4096;

@@ -19,12 +19,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Atomic writes to an array that several nodes use, and what a dead node leaves of them. */
-@Tag("safety")
 class SharedAtomicWritesTest {
   private static final int BYTES = 64 << 10;
   private static final int AT = 3 << 20;

@@ -17,12 +17,10 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Copying between members while other nodes use the array. */
-@Tag("safety")
 class SharedResyncTest {
   @TempDir private Path directory;
 

@@ -20,7 +20,6 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** {@link GrantQueue} does in every history what {@link ObviousDlm} does. */
-@Tag("safety")
 class GrantQueueHistoriesTest {
   private static final LockMode[] MODES = LockMode.values();
   private static final int STEPS = 25;

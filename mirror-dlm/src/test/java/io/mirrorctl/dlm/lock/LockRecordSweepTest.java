@@ -21,13 +21,11 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What is removed of a lockspace that is in use, and what stays. */
-@Tag("safety")
 class LockRecordSweepTest {
   private static final Bytes VALUE = Bytes.utf8("x".repeat(ValueBlock.BYTES));
   private final LockRig rig = new LockRig(11);

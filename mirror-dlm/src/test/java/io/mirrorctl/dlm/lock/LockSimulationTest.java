@@ -27,7 +27,6 @@ import org.junit.jupiter.params.provider.EnumSource;
  * GrantQueueHistoriesTest} does. Nor two checks that others double: of the view in the batches of a
  * purge, and of the generation of a grant that is read early.
  */
-@Tag("safety")
 class LockSimulationTest {
   private static final Optional<Long> ONE =
       Optional.ofNullable(Long.getLong("mirrorctl.lock.seed"));

@@ -13,7 +13,6 @@ import org.junit.jupiter.params.provider.EnumSource;
 
 /** A lockspace that lives for years; {@code -Dmirrorctl.lock.seed=SEED} replays one life. */
 @Tag("proof")
-@Tag("safety")
 class LongLivesTest {
   @Test
   void thousandsOfNodesAndLocksLeaveNothingBehind() {

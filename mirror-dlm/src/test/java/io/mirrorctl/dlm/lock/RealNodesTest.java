@@ -32,7 +32,6 @@ import org.junit.jupiter.api.io.TempDir;
  *
  * <p>{@code -Dmirrorctl.lock.seconds=N} says how long the faults go on.
  */
-@Tag("safety")
 @Tag("proof")
 class RealNodesTest {
   private static final Duration PATIENCE = GiveUp.AFTER;

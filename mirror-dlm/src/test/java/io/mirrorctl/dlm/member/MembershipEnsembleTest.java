@@ -30,7 +30,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Members in several processes on three real servers. */
-@Tag("safety")
 @Tag("proof")
 class MembershipEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();

@@ -16,7 +16,6 @@ import org.slf4j.LoggerFactory;
  * Runs of {@link MemberWorld}. A seed that fails is in the message; {@code
  * -Dmembership.seed=NUMBER} runs it alone.
  */
-@Tag("safety")
 class MembershipSimulationTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl.dlm.member");
   private static Level level;

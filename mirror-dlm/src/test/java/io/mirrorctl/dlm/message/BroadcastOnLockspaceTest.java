@@ -2,9 +2,6 @@ package io.mirrorctl.dlm.message;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import org.junit.jupiter.api.Tag;
-
-@Tag("safety")
 class BroadcastOnLockspaceTest extends BroadcastContract {
   @Override
   ChannelWorld world(long seed) {

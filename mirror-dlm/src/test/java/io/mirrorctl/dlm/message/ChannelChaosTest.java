@@ -28,7 +28,6 @@ import org.junit.jupiter.api.io.TempDir;
  * incarnation of it joins. {@code -Dmessage.seconds=N} says how long.
  */
 @Tag("proof")
-@Tag("safety")
 class ChannelChaosTest {
   private static final Duration PATIENCE = GiveUp.AFTER;
   private static final int NODES = 4;

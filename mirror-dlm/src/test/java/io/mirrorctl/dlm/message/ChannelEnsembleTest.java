@@ -37,7 +37,6 @@ import org.junit.jupiter.api.io.TempDir;
  * joiner failing at every step of the exchange.
  */
 @Tag("proof")
-@Tag("safety")
 class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);

@@ -28,7 +28,6 @@ import org.junit.jupiter.api.Test;
  * The exchange with nodes dying, pausing, joining and leaving at every step of it. {@code
  * -Dmessage.seed=N} runs one seed.
  */
-@Tag("safety")
 class ChannelFaultsTest {
   private static final int STEPS = 30;
 

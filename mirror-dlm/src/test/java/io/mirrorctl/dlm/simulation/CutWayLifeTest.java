@@ -9,12 +9,10 @@ import java.time.Duration;
 import java.util.List;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** The way to a disk server is cut. Times are virtual. */
-@Tag("safety")
 @ExtendWith(Silent.class)
 class CutWayLifeTest {
   private static final Duration NOTICED = Duration.ofMillis(1500);

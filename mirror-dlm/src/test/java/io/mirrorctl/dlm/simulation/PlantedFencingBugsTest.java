@@ -17,7 +17,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives of the membership alone find what lets a death count that no agent has confirmed. */
-@Tag("safety")
 @Tag("proof")
 @ExtendWith(Silent.class)
 class PlantedFencingBugsTest {

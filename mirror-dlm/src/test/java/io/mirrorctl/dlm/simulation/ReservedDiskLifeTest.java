@@ -15,7 +15,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** What the fence by reservations promises, and that lives show when it does not keep it. */
-@Tag("safety")
 class ReservedDiskLifeTest {
   private static final int SEEDS = Integer.getInteger("reserved.seeds", 60);
 

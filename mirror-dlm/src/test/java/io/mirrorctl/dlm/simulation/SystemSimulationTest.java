@@ -11,7 +11,6 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-@Tag("safety")
 @ExtendWith(Silent.class)
 class SystemSimulationTest {
   /** Some twenty lives of each profile. */

@@ -17,9 +17,11 @@ import java.io.UncheckedIOException;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Heads that serve a LUN together, when its record is removed from ZooKeeper. */
+@Tag("safety")
 class LostRecordsTest extends SeveralNodes {
 
   private static String state(JointNode node) {
