@@ -101,12 +101,13 @@ final class ChunkCounters {
 
   /** Whether a write is in flight in this chunk or a later one. */
   boolean isWritingFrom(long chunk) {
-    for (long c = chunk; c < (long) pages() * CounterPage.CHUNKS; c++) {
-      CounterPage page = pageOf(c);
-      if (page == null) {
-        c += CounterPage.CHUNKS - 1 - indexOf(c);
-      } else if (CounterPage.isWriting(page.word(indexOf(c)))) {
-        return true;
+    for (int number = (int) (chunk / CounterPage.CHUNKS); number < pages(); number++) {
+      CounterPage page = page(number);
+      int first = number == chunk / CounterPage.CHUNKS ? indexOf(chunk) : 0;
+      for (int i = first; page != null && i < CounterPage.CHUNKS; i++) {
+        if (CounterPage.isWriting(page.word(i))) {
+          return true;
+        }
       }
     }
     return false;
