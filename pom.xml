@@ -66,7 +66,7 @@
     <!-- compiling better pays only in the long forms -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- classes side by side -->
-    <test.forks>8</test.forks>
+    <test.forks>5</test.forks>
     <test.phase>test</test.phase>
     <test.groups>!proof &amp; !nightly</test.groups>
   </properties>

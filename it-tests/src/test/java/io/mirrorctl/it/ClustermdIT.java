@@ -95,17 +95,20 @@ class ClustermdIT {
     int count = batch.scenarios().size();
     var turns = new Phaser(count + 1);
     List<CompletableFuture<End>> ends = new ArrayList<>();
+    List<ScenarioRun> runs = new ArrayList<>();
     try (NodePair pair = NodePair.start(directory);
         ExecutorService threads = Executors.newFixedThreadPool(count)) {
       for (Scenario scenario : batch.scenarios()) {
         String array = "m" + ends.size();
         var run = new ScenarioRun(scenario, array, directory, pair, batch.loss(), turns);
+        runs.add(run);
         ends.add(
             CompletableFuture.runAsync(run::run, threads)
                 .handle((_, e) -> new End(scenario, batch.loss(), failure(e))));
       }
       try {
         turns.arriveAndAwaitAdvance();
+        runs.forEach(ScenarioRun::hurry);
         pair.lose(batch.loss());
         turns.arriveAndAwaitAdvance();
         turns.arriveAndAwaitAdvance();

@@ -167,7 +167,7 @@ class CreateIT {
       texts[i] = arguments[i].toString();
     }
     int code =
-        Mirrorctl.commandLine()
+        Mirrorctl.commandLineFor(texts)
             .setOut(new PrintWriter(out))
             .setErr(new PrintWriter(err))
             .execute(texts);

@@ -76,6 +76,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
+  @Tag("proof")
   @Test
   void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
     var run = demo("--checksums", "--json").run();

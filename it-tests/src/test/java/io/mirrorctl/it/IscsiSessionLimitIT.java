@@ -10,9 +10,11 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChange;
 import java.nio.file.Path;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
+@Tag("proof")
 class IscsiSessionLimitIT {
   private static final String TARGET = PlainInitiator.TARGET;
 

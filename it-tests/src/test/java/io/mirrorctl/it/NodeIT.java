@@ -30,6 +30,7 @@ import java.util.List;
 import java.util.OptionalLong;
 import java.util.SplittableRandom;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -103,6 +104,7 @@ class NodeIT {
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
   }
 
+  @Tag("proof")
   @Test
   void aNodeThatWasKilledComesBackAndMakesTheMembersEqual()
       throws IOException, InterruptedException {

@@ -1,6 +1,5 @@
 package io.mirrorctl.it;
 
-import com.google.common.collect.Comparators;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -27,7 +26,7 @@ final class NumberedWriter implements AutoCloseable {
   /** After each write, as tests beside this one need the processors too. */
   private static final Duration REST = Duration.ofMillis(2);
 
-  private static final Duration UNWATCHED_REST = Duration.ofMillis(40);
+  private static final int SLOWER = 20;
 
   private final NbdDevice client;
   private final long start;
@@ -41,7 +40,7 @@ final class NumberedWriter implements AutoCloseable {
   private NumberedWriter(NbdDevice client, long start, Duration rest) {
     this.client = client;
     this.start = start;
-    this.pace = new Pace(rest, Comparators.max(rest, UNWATCHED_REST));
+    this.pace = new Pace(rest, rest.multipliedBy(SLOWER));
     this.ended = CompletableFuture.supplyAsync(this::writeUntilTheEnd, Env.system().io());
   }
 

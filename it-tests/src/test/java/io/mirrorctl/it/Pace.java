@@ -1,8 +1,8 @@
 package io.mirrorctl.it;
 
+import java.io.InterruptedIOException;
 import java.time.Duration;
-import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.locks.LockSupport;
+import java.util.concurrent.TimeUnit;
 
 /**
  * How long the clients of a test rest between requests. They are quick for some hundred requests,
@@ -14,20 +14,28 @@ final class Pace {
 
   private final Duration quick;
   private final Duration slow;
-  private final AtomicInteger quickLeft = new AtomicInteger(QUICK_REQUESTS);
+  private int quickLeft = QUICK_REQUESTS;
 
   Pace(Duration quick, Duration slow) {
     this.quick = quick;
     this.slow = slow;
   }
 
-  /** Something is about to happen: the next requests are quick. */
-  void hurry() {
-    quickLeft.set(QUICK_REQUESTS);
+  /** Something is about to happen: rests end, and the next ones are short. */
+  synchronized void hurry() {
+    if (quickLeft <= 0) {
+      notifyAll();
+    }
+    quickLeft = QUICK_REQUESTS;
   }
 
   /** To be called after each request. */
-  void rest() {
-    LockSupport.parkNanos((quickLeft.getAndDecrement() > 0 ? quick : slow).toNanos());
+  synchronized void rest() throws InterruptedIOException {
+    try {
+      TimeUnit.NANOSECONDS.timedWait(this, (quickLeft-- > 0 ? quick : slow).toNanos());
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException();
+    }
   }
 }

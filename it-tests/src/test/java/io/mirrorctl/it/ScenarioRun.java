@@ -168,7 +168,7 @@ final class ScenarioRun {
     var said = new StringWriter();
     var printer = new PrintWriter(said);
     int status =
-        Mirrorctl.commandLine()
+        Mirrorctl.commandLineFor(command.getFirst())
             .setOut(printer)
             .setErr(printer)
             .execute(command.toArray(String[]::new));
@@ -221,6 +221,11 @@ final class ScenarioRun {
         .filter(member -> member.state().equals(state))
         .map(ArrayDetail.Member::path)
         .toList();
+  }
+
+  /** The loss of a node is to meet many writes. Call it only while the scenario waits for that. */
+  void hurry() {
+    clients.forEach(client -> client.writer().count());
   }
 
   private void lose() throws IOException {

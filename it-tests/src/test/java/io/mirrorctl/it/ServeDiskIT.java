@@ -238,6 +238,7 @@ class ServeDiskIT {
     assertThat(run.err()).contains(words);
   }
 
+  @Tag("proof")
   @Test
   void whatCannotBeServedIsSaidWithTheRightExitCode() throws Exception {
     serveDisks();

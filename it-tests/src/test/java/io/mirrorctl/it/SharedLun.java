@@ -36,7 +36,7 @@ final class SharedLun implements AutoCloseable {
       this.disk = disk;
     }
 
-    private int think(int result) {
+    private int think(int result) throws IOException {
       pace.rest();
       return result;
     }

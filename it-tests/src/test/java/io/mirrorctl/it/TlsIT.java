@@ -77,7 +77,7 @@ class TlsIT {
     var out = new StringWriter();
     var err = new StringWriter();
     int status =
-        Mirrorctl.commandLine()
+        Mirrorctl.commandLineFor(all.getFirst())
             .setOut(new PrintWriter(out))
             .setErr(new PrintWriter(err))
             .execute(all.toArray(String[]::new));

@@ -324,6 +324,7 @@ class ProxiedCommandsTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void whatBeganTogetherEndsWhenTheLinkBreaks() {
     wire.hold();
@@ -400,6 +401,7 @@ class ProxiedCommandsTest {
     assertThat(Initiator.bytes(atMaster.run(READ_ONE))).isEqualTo(filled(BLOCK, 0));
   }
 
+  @Tag("proof")
   @Test
   void aBrokenLinkIsTriedAgainExceptForWhatMustNotBeRepeated() {
     wire.hold(); // nobody knows what becomes of them

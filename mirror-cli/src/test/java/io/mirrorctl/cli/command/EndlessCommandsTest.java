@@ -154,7 +154,7 @@ class EndlessCommandsTest {
     var err = new StringWriter();
     var watch =
         CompletableFuture.supplyAsync(() ->
-            Mirrorctl.commandLine()
+            Mirrorctl.commandLineFor("status")
                 .setOut(new PrintWriter(out))
                 .setErr(new PrintWriter(err))
                 .execute("status", "--watch", "--socket", rig.socket().toString()));

@@ -131,7 +131,7 @@ class RenamedDevicesTest {
   private ScanConfig read(String config) throws IOException {
     return NodeFile.read(
             Files.writeString(directory.resolve("n1.yaml"), config),
-            Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec())
+            Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec())
         .scan();
   }
 

@@ -16,11 +16,13 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** ZooKeeper over TLS as docs/security.md says, from making the keys to a node's session. */
+@Tag("proof")
 class SecurityPageTest {
   private static final Path PAGE = Path.of("../docs/security.md");
 

@@ -45,10 +45,11 @@ final class TlsFiles {
     return store;
   }
 
-  /** A trust store that believes the key of that name alone. */
+  /** A trust store that believes the key of that name alone; its certificate is in NAME.cer. */
   Path trustIn(String name) throws Exception {
     char[] secret = PASSWORD.toCharArray();
     KeyStore own = KeyStore.getInstance(directory.resolve(name + ".p12").toFile(), secret);
+    Files.write(directory.resolve(name + ".cer"), own.getCertificate(name).getEncoded());
     KeyStore trust = KeyStore.getInstance("PKCS12");
     trust.load(null, null);
     trust.setCertificateEntry(name, own.getCertificate(name));

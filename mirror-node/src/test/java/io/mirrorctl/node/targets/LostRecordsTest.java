@@ -112,6 +112,7 @@ class LostRecordsTest extends SeveralNodes {
     }
   }
 
+  @Tag("proof")
   @Test
   void aLunIsRefusedOnceItsRecordIsRemovedAsTheHeadDiesThatAloneKnewIt() throws Exception {
     try (var node = new JointNode(server, 1);

@@ -17,7 +17,7 @@ import picocli.CommandLine.Model.CommandSpec;
 /** Whatever somebody takes for a configuration file. */
 class NodeFileFuzzTest {
   private static final CommandSpec NODE =
-      Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec();
+      Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
 
   @TestFactory
   Stream<DynamicTest> anyFileIsReadOrRefused() {

@@ -33,7 +33,7 @@ class NodeFileTest {
   @TempDir Path directory;
 
   private static CommandSpec node() {
-    return Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec();
+    return Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
   }
 
   private Path write(String text) throws IOException {

@@ -21,6 +21,7 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -171,6 +172,7 @@ class InsightCommandsTest {
     assertThat(ready.body()).contains("is not in cluster c: it has left");
   }
 
+  @Tag("proof")
   @Test
   void aNodeThatDiedCountsAsDownUntilItIsGivenUp() throws Exception {
     String name = two.node().name();
@@ -190,6 +192,7 @@ class InsightCommandsTest {
     assertThat(one.done("nodes").out()).containsPattern(name + " +left +20");
   }
 
+  @Tag("proof")
   @Test
   void oneEjectionRemovesANodeThatDoesNotCountAsDeadYet() throws Exception {
     long killed = System.currentTimeMillis();

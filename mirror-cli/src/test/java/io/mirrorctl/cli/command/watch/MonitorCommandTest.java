@@ -57,7 +57,7 @@ class MonitorCommandTest {
         Thread.ofPlatform()
             .start(() ->
                 code.set(
-                    Mirrorctl.commandLine()
+                    Mirrorctl.commandLineFor(words.getFirst())
                         .setOut(new PrintWriter(out))
                         .setErr(new PrintWriter(new StringWriter()))
                         .execute(words.toArray(String[]::new))));
