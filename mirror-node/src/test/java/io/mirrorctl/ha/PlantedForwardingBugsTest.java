@@ -82,8 +82,8 @@ class PlantedForwardingBugsTest {
         bug(
             "a lost visit is repeated at once",
             "ha/ForwardedCommands",
-            "if (!errand.modifies()) {",
-            "if (!errand.modifies() || errand.isVisit()) {",
+            "if (!forwarded.modifies()) {",
+            "if (!forwarded.modifies() || forwarded.isVisit()) {",
             SCHEDULES + "aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore",
             "[the block]"),
         bug(
@@ -110,7 +110,7 @@ class PlantedForwardingBugsTest {
         bug(
             "a head does not say by which record it has judged",
             "ha/ForwardedCommands",
-            "putLong(errand.version())",
+            "putLong(forwarded.version())",
             "putLong(0)",
             SCHEDULES + "aVisitDoesNotBeginAfterAReset",
             "[writers]"),

@@ -66,18 +66,18 @@ public final class CommandProxy implements LinkListener, MasterPath {
   }
 
   @Override
-  public @Nullable ScsiResult execute(Errand errand) throws IOException {
+  public @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
     Connection now = connection;
     if (now == null) {
       throw new DeviceException(IoFailure.BUSY, "the interlink to the master is down");
     }
-    return now.forwarded.execute(errand);
+    return now.forwarded.execute(forwarded);
   }
 
   @Override
-  public boolean start(Batch batch, Errand errand) {
+  public boolean start(Batch batch, ForwardedCommand forwarded) {
     Connection now = connection;
-    return now != null && now.forwarded.start(batch, errand);
+    return now != null && now.forwarded.start(batch, forwarded);
   }
 
   /** A session of this head is over, and its commands have ended. */

@@ -14,7 +14,7 @@ import io.mirrorctl.ha.link.Loan;
 import io.mirrorctl.ha.link.Loan.Access;
 import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.MasterPath.Errand;
+import io.mirrorctl.scsi.MasterPath.ForwardedCommand;
 import io.mirrorctl.scsi.MasterPath.LostException;
 import io.mirrorctl.scsi.NexusSession;
 import io.mirrorctl.scsi.ScsiResult;
@@ -107,11 +107,11 @@ final class ForwardedCommands {
   }
 
   /** See {@link io.mirrorctl.scsi.MasterPath#execute}. */
-  @Nullable ScsiResult execute(Errand errand) throws IOException {
+  @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
     places.acquireUninterruptibly();
     try {
       var over = new CountDownLatch(1);
-      var one = new Waiting(errand, introduced(errand.session()), _ -> over.countDown());
+      var one = new Waiting(forwarded, introduced(forwarded.session()), _ -> over.countDown());
       one.ask();
       Uninterruptibles.awaitUninterruptibly(over);
       return one.outcome();
@@ -121,19 +121,21 @@ final class ForwardedCommands {
   }
 
   /** See {@link io.mirrorctl.scsi.MasterPath#start}. */
-  boolean start(Batch batch, Errand errand) {
+  boolean start(Batch batch, ForwardedCommand forwarded) {
     boolean takesVisits = knowsVisits && !isHeldUp;
-    if ((errand.isVisit() && !takesVisits) || places.hasQueuedThreads() || !places.tryAcquire()) {
+    if ((forwarded.isVisit() && !takesVisits)
+        || places.hasQueuedThreads()
+        || !places.tryAcquire()) {
       return false;
     }
     long session;
     try {
-      session = introduced(errand.session());
+      session = introduced(forwarded.session());
     } catch (DeviceException e) {
       places.release();
       return false;
     }
-    started.add(new Waiting(errand, session, this::tell));
+    started.add(new Waiting(forwarded, session, this::tell));
     batch.onSubmit(asking);
     return true;
   }
@@ -145,7 +147,7 @@ final class ForwardedCommands {
           one.ask();
         } catch (DeviceException | OutOfMemoryError e) {
           places.release();
-          one.errand.ended(null); // a thread retries and reports the outcome
+          one.forwarded.ended(null); // a thread retries and reports the outcome
         }
       }
     });
@@ -164,10 +166,10 @@ final class ForwardedCommands {
     try {
       ScsiResult of = one.outcome();
       places.release();
-      one.errand.ended(of);
+      one.forwarded.ended(of);
     } catch (DeviceException e) {
       places.release();
-      one.errand.failed(e);
+      one.forwarded.failed(e);
     }
   }
 
@@ -234,7 +236,7 @@ final class ForwardedCommands {
   private final class Waiting {
     private final long id = last.incrementAndGet();
     private final long since = env.ticker().read();
-    private final Errand errand;
+    private final ForwardedCommand forwarded;
     private final long session;
     private final Consumer<Waiting> whenOver;
     private volatile @Nullable GuestResult result;
@@ -252,17 +254,17 @@ final class ForwardedCommands {
      * @param whenOver called once when the command has ended or the link is down, unless the
      *     command was not sent; {@link #outcome} follows
      */
-    Waiting(Errand errand, long session, Consumer<Waiting> whenOver) {
-      this.errand = errand;
+    Waiting(ForwardedCommand forwarded, long session, Consumer<Waiting> whenOver) {
+      this.forwarded = forwarded;
       this.session = session;
       this.whenOver = whenOver;
     }
 
     /** Sends it; if that fails, nothing has happened. Does not wait. */
     void ask() throws DeviceException {
-      ByteBuffer data = errand.data();
+      ByteBuffer data = forwarded.data();
       if (data == null) {
-        room = AlignedBuffers.shared().acquire(errand.gives() > 0 ? errand.gives() : LITTLE);
+        room = AlignedBuffers.shared().acquire(forwarded.gives() > 0 ? forwarded.gives() : LITTLE);
       }
       ByteBuffer memory = data == null ? room : data;
       boolean isLoaded = link.takesLoaded(memory.remaining());
@@ -296,13 +298,13 @@ final class ForwardedCommands {
 
     private void write(ByteBuffer command, Place memory) {
       command.putLong(session);
-      ProxyWord.put(command, errand.unit());
-      byte[] cdb = errand.cdb();
+      ProxyWord.put(command, forwarded.unit());
+      byte[] cdb = forwarded.cdb();
       command.putInt(cdb.length).put(Arrays.copyOf(cdb, ReceivedCommands.LONGEST_CDB));
       command.putInt(room == null ? ReceivedCommands.SENDS : ReceivedCommands.RECEIVES);
       memory.write(command);
       putCounts(command);
-      command.putInt(errand.isVisit() ? 1 : 0).putLong(errand.version());
+      command.putInt(forwarded.isVisit() ? 1 : 0).putLong(forwarded.version());
     }
 
     private void giveBack(boolean keepsRoom) {
@@ -320,20 +322,20 @@ final class ForwardedCommands {
      */
     private void putCounts(ByteBuffer message) {
       long ping = link.heard(); // before the rest: it is to be the older one
-      long counts = Math.min(errand.countsFor(), LONGEST);
-      message.putLong(ping).putLong(counts).putLong(errand.mayWaitFor());
+      long counts = Math.min(forwarded.countsFor(), LONGEST);
+      message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
       until = env.ticker().read() + counts + counts / DRIFT;
     }
 
     boolean isOverdueVisit(long now) {
-      return errand.isVisit() && now - since > OVERDUE;
+      return forwarded.isVisit() && now - since > OVERDUE;
     }
 
     /** Reports to the other head what has become of the command's initiator. */
     void look() {
-      if (errand.isAborted()) {
+      if (forwarded.isAborted()) {
         LinkAnswer _ = link.send(id, ProxyWord.ABORT::begin);
-      } else if (errand.modifies() && errand.countsFor() > 0) {
+      } else if (forwarded.modifies() && forwarded.countsFor() > 0) {
         LinkAnswer _ = link.send(id, message -> putCounts(ProxyWord.COUNTS.begin(message)));
       }
     }
@@ -363,20 +365,20 @@ final class ForwardedCommands {
 
     /** Whether {@link #outcome} has to wait. */
     boolean mustWait() {
-      return result == null && errand.modifies();
+      return result == null && forwarded.modifies();
     }
 
     /** What came of it; null if its initiator has to show anew that it counts on it. */
     @Nullable ScsiResult outcome() throws DeviceException {
       GuestResult end = result;
-      boolean isFailedVisit = end != null && errand.isVisit() && hasFailed(end);
+      boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
       ScsiResult of =
           end == null || end.status() == null || isFailedVisit ? null : end.toScsi(room);
       giveBack(of != null && of.pooled());
       if (end == null) {
         throw lostAtLast();
       }
-      errand.heard(end.blocks());
+      forwarded.heard(end.blocks());
       return of;
     }
 
@@ -385,14 +387,14 @@ final class ForwardedCommands {
       if (end.visit() == null) {
         knowsVisits = false;
       } else if (end.visit() == Visit.LAST) {
-        errand.takeNext();
+        forwarded.takeNext();
       }
       return end.status() != ScsiStatus.GOOD;
     }
 
     /** Returns when the other head cannot begin it any more. */
     private DeviceException lostAtLast() {
-      if (!errand.modifies()) {
+      if (!forwarded.modifies()) {
         return notAsked(LinkAnswer.DISCONNECTED);
       }
       for (long left = until - env.ticker().read(); left > 0; left = until - env.ticker().read()) {

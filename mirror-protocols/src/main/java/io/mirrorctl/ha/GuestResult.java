@@ -19,8 +19,8 @@ import org.jspecify.annotations.Nullable;
  * @param sense in the format that the initiator gets; null for none
  * @param length of the data that were sent before
  * @param blocks of the unit; 0 if the master does not say
- * @param visit what became of a {@linkplain io.mirrorctl.scsi.MasterPath.Errand#isVisit visit};
- *     null if the other head does not know of them, or it was none
+ * @param visit what became of a {@linkplain io.mirrorctl.scsi.MasterPath.ForwardedCommand#isVisit
+ *     visit}; null if the other head does not know of them, or it was none
  */
 record GuestResult(
     @Nullable ScsiStatus status,

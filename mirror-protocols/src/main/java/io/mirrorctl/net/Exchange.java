@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The requests of a connection and their replies, in any order. Requests that lie ready begin
- * together, by one {@link Batch}; those that have to wait run on threads of a {@link Crew}.
+ * together, by one {@link Batch}; those that have to wait run on {@link ConnectionThreads}.
  *
  * <p>Ends in one of two ways. <em>Cut</em>: the peer is gone or broke the protocol, or time is up;
  * the socket is closed, what has not begun is given up, and what is in a device is waited for.
@@ -27,7 +27,7 @@ import org.jspecify.annotations.Nullable;
  * @param <R> a reply, or another message to the peer
  */
 public final class Exchange<Q, R>
-    implements Crew.Duty<Exchange.Work<Q>>,
+    implements ConnectionThreads.Duty<Exchange.Work<Q>>,
         Outbox.Fate<R>,
         ConnectionWatch.Watched,
         SharedReader.Guest {
@@ -127,13 +127,13 @@ public final class Exchange<Q, R>
   private final Patience leaving;
   private final Outbox<R> outbox;
   private final Runnable sending;
-  private final Crew<Work<Q>> crew;
+  private final ConnectionThreads<Work<Q>> pool;
   private final Env env;
 
   private final SpareBatch batches = new SpareBatch();
 
   /** Where another thread reads for this connection, if that can be. */
-  private final SharedReader.@Nullable Seat seat;
+  private final SharedReader.@Nullable Registration registration;
 
   /** Read after a batch that it could not join; used with the reader role. */
   private @Nullable Q postponed;
@@ -179,13 +179,14 @@ public final class Exchange<Q, R>
     this.leaving = new Patience(env.ticker(), terms.stallLimit());
     this.outbox = new Outbox<>(transport, packing, env::ioWhenPossible, this);
     this.sending = outbox::sendWithoutWaiting;
-    this.seat =
+    this.registration =
         terms
             .reader()
             .filter(_ -> !transport.isTls()) // whose bytes can be here before they are asked for
-            .map(reader -> reader.seat(this, transport.line()))
+            .map(reader -> reader.register(this, transport.line()))
             .orElse(null);
-    this.crew = new Crew<>(this, this.name, env.io(), terms.requests(), terms.extraThreads());
+    this.pool =
+        new ConnectionThreads<>(this, this.name, env.io(), terms.requests(), terms.extraThreads());
   }
 
   @Override
@@ -196,7 +197,7 @@ public final class Exchange<Q, R>
   /** Serves requests in the calling thread, and in more where that helps. */
   public void serve() {
     watch.add(this);
-    crew.lead();
+    pool.lead();
   }
 
   /** Gives back what it holds; called instead of {@link #serve} for one that was not admitted. */
@@ -236,9 +237,9 @@ public final class Exchange<Q, R>
     LOG.log(level, "{0}: {1}", name, why);
     transport.abort();
     protocol.wasCut(why);
-    crew.dismiss(true);
-    if (seat != null) {
-      seat.recall();
+    pool.dismiss(true);
+    if (registration != null) {
+      registration.recall();
     }
     tally.signal();
   }
@@ -281,8 +282,8 @@ public final class Exchange<Q, R>
   @Override
   public boolean lendsRole() {
     stay = Math.max(0, stay - 1);
-    return seat != null
-        && seat.isOneOfMany()
+    return registration != null
+        && registration.isOneOfMany()
         && lone
         && stay == 0
         && postponed == null
@@ -292,7 +293,7 @@ public final class Exchange<Q, R>
 
   @Override
   public void lent() {
-    seat.take();
+    registration.take();
   }
 
   @Override
@@ -322,7 +323,7 @@ public final class Exchange<Q, R>
 
   @Override
   public void readAlone() {
-    env.ioWhenPossible(crew::goOn);
+    env.ioWhenPossible(pool::goOn);
   }
 
   /** Begins what else lies ready, up to the first request that cannot join. */
@@ -340,7 +341,7 @@ public final class Exchange<Q, R>
     boolean lone =
         !pace.expectMore(tally.atWork() - 1, protocol.moreArrived(), line.lastLayReady());
     line.readPatiently(lone);
-    line.poll(lone && seat != null && seat.isOneOfFew());
+    line.poll(lone && registration != null && registration.isOneOfFew());
     return lone;
   }
 
@@ -380,7 +381,7 @@ public final class Exchange<Q, R>
       if (protocol.isGoodbye(request)) {
         LOG.log(Level.DEBUG, "{0}: client said goodbye", name);
         state.compareAndSet(State.OPEN, State.DRAINING);
-        crew.dismiss(false);
+        pool.dismiss(false);
         return null;
       }
       return begin(request);
@@ -433,7 +434,7 @@ public final class Exchange<Q, R>
   @Override
   public void execute(Work<Q> work) {
     if (work.batch != null) {
-      crew.apart(work.lone ? work.batch::submitAndTell : work.batch::submit);
+      pool.apart(work.lone ? work.batch::submitAndTell : work.batch::submit);
       batches.give(work.batch);
     } else {
       answer(work.request);
@@ -508,7 +509,7 @@ public final class Exchange<Q, R>
     } else if (leaving.isOver(now)) {
       cut("closed, client does not take its replies", Level.WARNING);
     } else {
-      crew.callIfStuck();
+      pool.callIfStuck();
     }
   }
 

@@ -71,8 +71,8 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   /** Whether the end of the peer always arrives: it is on this host. */
   private final boolean local;
 
-  /** The shared reader's seat, which may read instead of this line's own reader. */
-  private volatile SharedReader.@Nullable Seat seat;
+  /** The shared reader's registration, which may read instead of this line's own reader. */
+  private volatile SharedReader.@Nullable Registration registration;
 
   // of the reader
   private boolean emptied;
@@ -140,15 +140,16 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   /**
    * Has a selector report when there is something to read, for a reader that uses {@link #readNow}.
    */
-  SelectionKey register(Selector selector, SharedReader.Seat reader) throws ClosedChannelException {
-    seat = reader;
+  SelectionKey register(Selector selector, SharedReader.Registration reader)
+      throws ClosedChannelException {
+    registration = reader;
     return socket.register(selector, SelectionKey.OP_READ, reader);
   }
 
   /** Makes a reader that waits look whether the end of the stream has arrived. */
   public void askWhetherOpen() {
     readable.wakeup();
-    SharedReader.Seat other = seat;
+    SharedReader.Registration other = registration;
     if (other != null) {
       other.ask();
     }
@@ -343,7 +344,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
       if (selector != null) {
         selector.close();
       }
-      SharedReader.Seat other = seat;
+      SharedReader.Registration other = registration;
       if (other != null) {
         other.ask(); // the kernel's socket closes only when every selector has looked
       }

@@ -33,7 +33,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: safe from any thread.
  */
-public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Watched, Closeable {
+public final class SharedReader
+    implements ConnectionThreads.Duty<Batch>, ConnectionWatch.Watched, Closeable {
   private static final System.Logger LOG = System.getLogger(SharedReader.class.getName());
 
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
@@ -79,7 +80,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   private final Selector selector;
   private final ConnectionWatch watch;
   private final Ticker ticker;
-  private final Crew<Batch> crew;
+  private final ConnectionThreads<Batch> pool;
   private final int many;
   private final SpareBatch batches = new SpareBatch();
 
@@ -90,13 +91,13 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   private final AtomicReference<@Nullable Batch> unended = new AtomicReference<>();
 
   /** Those whose peers' end may have arrived. */
-  private final Queue<Seat> asked = new ConcurrentLinkedQueue<>();
+  private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
 
   /**
    * Where something has arrived. All of them are read before others are looked for, so that each
    * has its turn. Used by the thread that reads.
    */
-  private final List<Seat> ready = new ArrayList<>();
+  private final List<Registration> ready = new ArrayList<>();
 
   /** Whose requests begin together now; null before the first. Used by the thread that reads. */
   private @Nullable BlockDevice reading;
@@ -124,8 +125,9 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
     this.many = many;
     this.selector = Selector.open();
     // each thread that is held has the request of another connection
-    this.crew =
-        new Crew<>(this, "shared reader", env.io(), connections + 1, new Quota(connections));
+    this.pool =
+        new ConnectionThreads<>(
+            this, "shared reader", env.io(), connections + 1, new Quota(connections));
     watch.add(this);
   }
 
@@ -141,7 +143,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
 
   /** Works as the first thread, until this is closed. */
   public void run() {
-    crew.lead();
+    pool.lead();
   }
 
   /** The part of this reader for connections to one device. */
@@ -158,13 +160,13 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
     }
 
     /** A place for a connection, which reads itself at first. */
-    Seat seat(Guest guest, Line line) {
-      return new Seat(guest, line, device);
+    Registration register(Guest guest, Line line) {
+      return new Registration(guest, line, device);
     }
   }
 
   /** What this reader knows of a connection. */
-  final class Seat {
+  final class Registration {
     private final Guest guest;
     private final Line line;
     private final BlockDevice device;
@@ -176,7 +178,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
     /** Of the {@link Crowd}; used by the thread that reads. */
     private int counted;
 
-    private Seat(Guest guest, Line line, BlockDevice device) {
+    private Registration(Guest guest, Line line, BlockDevice device) {
       this.guest = guest;
       this.line = line;
       this.device = device;
@@ -289,7 +291,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
         if (ready.isEmpty()) {
           lookForRequests(!ends);
         }
-        ready.removeIf(seat -> seat.read(batch));
+        ready.removeIf(registration -> registration.read(batch));
         ends = ends && (reading != null || batch.submitAndTellSome(SOON_NANOS));
       }
     } catch (IOException | RuntimeException | Error e) {
@@ -307,12 +309,14 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
 
   private void lookForRequests(boolean mayWait) throws IOException {
     if (mayWait) {
-      selector.select(key -> ready.add((Seat) key.attachment()));
+      selector.select(key -> ready.add((Registration) key.attachment()));
     } else {
-      selector.selectNow(key -> ready.add((Seat) key.attachment()));
+      selector.selectNow(key -> ready.add((Registration) key.attachment()));
     }
-    for (Seat seat = asked.poll(); seat != null; seat = asked.poll()) {
-      ready.add(seat);
+    for (Registration registration = asked.poll();
+        registration != null;
+        registration = asked.poll()) {
+      ready.add(registration);
     }
   }
 
@@ -325,7 +329,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   @Override
   public void execute(Batch batch) {
     long began = ticker.read();
-    crew.apart(() -> submit(batch));
+    pool.apart(() -> submit(batch));
     long now = ticker.read();
     if (now - began > HELD_NANOS) {
       heldAt = now;
@@ -363,7 +367,7 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
   @Override
   public void look(long now) {
     busy.look(now);
-    crew.callIfStuck();
+    pool.callIfStuck();
     if (now - helped >= HELP_NANOS) {
       helped = now;
       Submissions.helpHeldOfProcess();
@@ -378,9 +382,9 @@ public final class SharedReader implements Crew.Duty<Batch>, ConnectionWatch.Wat
     }
     watch.remove(this);
     for (SelectionKey key : selector.keys()) {
-      ((Seat) key.attachment()).recall();
+      ((Registration) key.attachment()).recall();
     }
-    crew.dismiss(false);
+    pool.dismiss(false);
     selector.wakeup();
   }
 

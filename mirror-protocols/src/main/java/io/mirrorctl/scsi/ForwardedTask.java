@@ -9,7 +9,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /** A command on its way to the master of its unit. */
-class ForwardedTask implements MasterPath.Errand {
+class ForwardedTask implements MasterPath.ForwardedCommand {
   private final ScsiTask task;
 
   /**

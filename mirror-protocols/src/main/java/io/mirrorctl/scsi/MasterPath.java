@@ -15,7 +15,7 @@ import org.jspecify.annotations.Nullable;
 public interface MasterPath {
 
   /** A command that this head has let pass. The master judges it again, by its {@link Guest}. */
-  interface Errand {
+  interface ForwardedCommand {
 
     /** Whose command it is. */
     NexusSession session();
@@ -79,7 +79,7 @@ public interface MasterPath {
    * @return false, and nothing has happened, if it has to wait for something: {@link #execute} does
    *     it then
    */
-  boolean start(Batch batch, Errand errand);
+  boolean start(Batch batch, ForwardedCommand forwarded);
 
   /**
    * Has a command carried out, as long as that takes.
@@ -89,7 +89,7 @@ public interface MasterPath {
    * @throws LostException if the master cannot be heard any more
    * @throws IOException if it could not be asked; nothing has happened then
    */
-  @Nullable ScsiResult execute(Errand errand) throws IOException;
+  @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException;
 
   /** A session of this head is over, and its commands have ended. */
   void ended(NexusSession session);

@@ -295,7 +295,7 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** See {@link MasterPath.Errand#version}. */
+  /** See {@link MasterPath.ForwardedCommand#version}. */
   long version() {
     return version;
   }

@@ -109,20 +109,20 @@ class LongCommandTest {
     private Runnable next = () -> {};
 
     @Override
-    public boolean start(Batch batch, Errand errand) {
+    public boolean start(Batch batch, ForwardedCommand forwarded) {
       return false;
     }
 
     @Override
-    public ScsiResult execute(Errand errand) {
-      int data = errand.data() == null ? errand.gives() : errand.data().remaining();
-      commands.add("%s %d".formatted(HexFormat.of().formatHex(errand.cdb()), data >> 20));
+    public ScsiResult execute(ForwardedCommand forwarded) {
+      int data = forwarded.data() == null ? forwarded.gives() : forwarded.data().remaining();
+      commands.add("%s %d".formatted(HexFormat.of().formatHex(forwarded.cdb()), data >> 20));
       Runnable now = next;
       next = () -> {};
       now.run();
-      return errand.gives() == 0
+      return forwarded.gives() == 0
           ? ScsiResult.GOOD
-          : ScsiResult.ofPooled(AlignedBuffers.shared().acquire(errand.gives()));
+          : ScsiResult.ofPooled(AlignedBuffers.shared().acquire(forwarded.gives()));
     }
 
     @Override

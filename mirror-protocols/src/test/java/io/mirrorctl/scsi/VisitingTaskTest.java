@@ -20,7 +20,7 @@ class VisitingTaskTest {
   private static final String READ = "28 00 00000004 00 0002 00";
 
   private final MemoryDisk disk = new MemoryDisk(1 << 20);
-  private final List<MasterPath.Errand> sent = new ArrayList<>();
+  private final List<MasterPath.ForwardedCommand> sent = new ArrayList<>();
   private final List<Optional<ScsiResult>> ends = new ArrayList<>();
   private final Batch batch = Batch.withoutFiles();
   private boolean elsewhere = true;
@@ -28,12 +28,12 @@ class VisitingTaskTest {
   private final MasterPath neighbour =
       new MasterPath() {
         @Override
-        public boolean start(Batch batch, Errand errand) {
-          return sent.add(errand);
+        public boolean start(Batch batch, ForwardedCommand forwarded) {
+          return sent.add(forwarded);
         }
 
         @Override
-        public @Nullable ScsiResult execute(Errand errand) {
+        public @Nullable ScsiResult execute(ForwardedCommand forwarded) {
           throw new AssertionError("who waits does it itself");
         }
 
@@ -105,11 +105,11 @@ class VisitingTaskTest {
         }
       };
 
-  private MasterPath.Errand visit(ScsiCommand command) {
+  private MasterPath.ForwardedCommand visit(ScsiCommand command) {
     assertThat(command.start(batch, null, caller)).isTrue();
-    MasterPath.Errand errand = sent.removeLast();
-    assertThat(errand.isVisit()).isTrue();
-    return errand;
+    MasterPath.ForwardedCommand forwarded = sent.removeLast();
+    assertThat(forwarded.isVisit()).isTrue();
+    return forwarded;
   }
 
   @Test

@@ -57,7 +57,7 @@ final class ClusterMember {
   private Duration joinLimit = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
   private Heartbeat heartbeat;
-  private volatile ViewMembership seat;
+  private volatile ViewMembership membership;
 
   ClusterMember(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
@@ -71,7 +71,7 @@ final class ClusterMember {
 
   private void bug(Throwable thrown) {
     LOG.error("node {}", settings.node(), thrown);
-    if (seat != null) {
+    if (membership != null) {
       halt(HaltCode.BUG, thrown.toString());
     }
   }
@@ -120,7 +120,7 @@ final class ClusterMember {
     }
     LOG.warn("{}: {}", result.status(), result.text());
     joinTimer.cancel();
-    if (seat != null && phase != Phase.OVER) {
+    if (membership != null && phase != Phase.OVER) {
       vouchAfter(gate.hold(HoldCause.LEAVING));
     }
     joining.stop();
@@ -133,7 +133,7 @@ final class ClusterMember {
       return;
     }
     joinTimedOut = true;
-    if (seat != null) {
+    if (membership != null) {
       withdraw();
     } else {
       joining.timeout(joinLimit);
@@ -142,9 +142,9 @@ final class ClusterMember {
 
   private void entered(Joining.Entered entered) {
     heartbeat = entered.heartbeat();
-    seat = new ViewMembership(this, entered);
-    seat.start(entered.sent());
-    LOG.info("{} is in the view", seat.id());
+    membership = new ViewMembership(this, entered);
+    membership.start(entered.sent());
+    LOG.info("{} is in the view", membership.id());
     if (joinTimedOut) {
       withdraw();
     } else {
@@ -179,7 +179,7 @@ final class ClusterMember {
   private final class LinkEvents implements Link.Events {
     @Override
     public void viewChanged(View view) {
-      if (seat != null) {
+      if (membership != null) {
         ClusterMember.this.viewChanged(view);
       } else {
         joining.progress();
@@ -188,7 +188,7 @@ final class ClusterMember {
 
     @Override
     public void viewBroken(String why) {
-      if (seat != null) {
+      if (membership != null) {
         halt(HaltCode.UNREADABLE, why);
       } else {
         joining.fault(why);
@@ -197,8 +197,8 @@ final class ClusterMember {
 
     @Override
     public void peersChanged() {
-      if (seat != null) {
-        seat.act(view());
+      if (membership != null) {
+        membership.act(view());
       } else {
         joining.progress();
       }
@@ -215,12 +215,12 @@ final class ClusterMember {
       case SUSPENDED -> LOG.info("node {}: the servers do not answer", settings.node());
       case RECONNECTED -> {
         LOG.info("node {}: the servers answer again", settings.node());
-        if (seat != null) {
-          seat.reconnected();
+        if (membership != null) {
+          membership.reconnected();
         }
       }
       case LOST -> {
-        if (seat == null) {
+        if (membership == null) {
           joining.sessionLost();
         } else if (phase == Phase.JOINING) {
           fellOut(
@@ -241,17 +241,17 @@ final class ClusterMember {
     if (phase == Phase.OVER) {
       return;
     }
-    Optional<ViewMember> me = view.member(seat.id());
+    Optional<ViewMember> me = view.member(membership.id());
     if (me.isEmpty() || me.get().isOut()) {
       if (phase != Phase.LEAVING) {
         halt(HaltCode.REMOVED, "epoch %d: %s".formatted(view.epoch(), view.cause()));
       }
     } else if (me.get().state() == ViewMember.State.QUIET) {
       findEnd(HaltCode.REMOVED, "the others go on without it: " + view.cause());
-    } else if (Regroup.lostByAll(view) || Regroup.lostBy(view, seat.id())) {
+    } else if (Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
-      seat.viewChanged(view);
+      membership.viewChanged(view);
       if (view.stable()) {
         regroupOver(view, me.get());
       }
@@ -263,7 +263,7 @@ final class ClusterMember {
         failure instanceof CompletionException && failure.getCause() != null
             ? failure.getCause()
             : failure;
-    LOG.error("{}: a callback failed", seat.id(), cause);
+    LOG.error("{}: a callback failed", membership.id(), cause);
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
@@ -271,8 +271,9 @@ final class ClusterMember {
     if (phase == Phase.JOINING && me.state() == ViewMember.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
-      LOG.info("{} has joined, epoch {}", seat.id(), view.epoch());
-      joined.complete(new JoinResult.Joined(seat.id(), info(view), seat.sessionTimeout()));
+      LOG.info("{} has joined, epoch {}", membership.id(), view.epoch());
+      joined.complete(
+          new JoinResult.Joined(membership.id(), info(view), membership.sessionTimeout()));
     }
     wakeWaiters();
   }
@@ -298,14 +299,14 @@ final class ClusterMember {
 
   /** This node's standing is gone; its own entry says why. */
   void findEnd(HaltCode code, String found) {
-    if (phase == Phase.OVER || seat == null) {
+    if (phase == Phase.OVER || membership == null) {
       return;
     }
     // whatever the reason: not valid any more
     lease.end();
-    Incarnation self = seat.id();
+    Incarnation self = membership.id();
     loop.when(
-        seat.link().store().read(MembershipZnodes.node(self)),
+        membership.link().store().read(MembershipZnodes.node(self)),
         (entry, failure) -> {
           if (failure != null || phase == Phase.OVER) {
             return;
@@ -324,10 +325,10 @@ final class ClusterMember {
 
   /** Ends this incarnation and notifies the node above. */
   void halt(HaltCode code, String why) {
-    if (phase == Phase.OVER || phase == Phase.LEAVING || seat == null) {
+    if (phase == Phase.OVER || phase == Phase.LEAVING || membership == null) {
       return;
     }
-    String text = "%s halts: %s (%s)".formatted(seat.id(), code.text(), why);
+    String text = "%s halts: %s (%s)".formatted(membership.id(), code.text(), why);
     if (phase == Phase.STOPPING) {
       // it was as good as gone
       over(text);
@@ -340,12 +341,12 @@ final class ClusterMember {
     LOG.error("{}: {}", code, text);
     haltCode = Optional.of(code);
     lease.end();
-    seat.stop();
+    membership.stop();
     phase = Phase.OVER;
     phaseText = text;
     wakeWaiters();
     services.ended();
-    Link link = seat.link();
+    Link link = membership.link();
     CompletionStage<Void> ioEnded = haltedAbove(code, text);
     vouchAfter(ioEnded);
     runOnViewChange();
@@ -366,8 +367,9 @@ final class ClusterMember {
    * if this one's loop is closed by then.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
-    CompletableFuture<Void> end = ports.past().ending(seat.id(), seat.link().store().sessionId());
-    var _ = ioEnded.thenAcceptBoth(seat.settled(), (_, _) -> end.complete(null));
+    CompletableFuture<Void> end =
+        ports.past().ending(membership.id(), membership.link().store().sessionId());
+    var _ = ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));
   }
 
   /** What this throws must not keep the lockspaces from ending. */
@@ -375,7 +377,7 @@ final class ClusterMember {
     try {
       return ports.listener().halted(code, text);
     } catch (RuntimeException | Error e) {
-      LOG.error("{}: the callback that tells of a halt failed", seat.id(), e);
+      LOG.error("{}: the callback that tells of a halt failed", membership.id(), e);
       return CompletableFuture.failedFuture(e);
     }
   }
@@ -385,13 +387,13 @@ final class ClusterMember {
     lease.end();
     phase = Phase.OVER;
     phaseText = text;
-    if (seat != null) {
-      seat.stop();
-      seat.link().close();
+    if (membership != null) {
+      membership.stop();
+      membership.link().close();
     }
     wakeWaiters();
     services.ended();
-    if (seat != null) {
+    if (membership != null) {
       runOnViewChange();
     }
     if (joining != null && !joined.isDone() && !joinTimedOut) {
@@ -441,12 +443,12 @@ final class ClusterMember {
   }
 
   Optional<Incarnation> self() {
-    return Optional.ofNullable(seat).map(ViewMembership::id);
+    return Optional.ofNullable(membership).map(ViewMembership::id);
   }
 
   /** Only once this node is in the view. */
   Link link() {
-    return seat.link();
+    return membership.link();
   }
 
   OwnLoop loop() {
@@ -471,9 +473,9 @@ final class ClusterMember {
   }
 
   /** Callable from anywhere. */
-  ViewMembership seat() {
-    Invariant.check(seat != null, "node %d is not in the view yet", settings.node());
-    return seat;
+  ViewMembership membership() {
+    Invariant.check(membership != null, "node %d is not in the view yet", settings.node());
+    return membership;
   }
 
   void onViewChange(Runnable task) {
@@ -490,32 +492,34 @@ final class ClusterMember {
 
   /** What the session has cost; nothing before there is one. */
   StoreCounts storeCounts() {
-    return seat == null ? StoreCounts.NONE : seat.link().store().counts();
+    return membership == null ? StoreCounts.NONE : membership.link().store().counts();
   }
 
   /** Of these commits, those that renewed the lease. */
   long renewals() {
-    return seat == null ? 0 : seat.renewals();
+    return membership == null ? 0 : membership.renewals();
   }
 
   boolean isSuspended() {
-    return (seat == null
+    return (membership == null
             ? Optional.ofNullable(joining).flatMap(Joining::link)
-            : Optional.of(seat.link()))
+            : Optional.of(membership.link()))
         .map(Link::isSuspended)
         .orElse(false);
   }
 
   Optional<String> waitingToEnter() {
-    return seat == null ? Optional.ofNullable(joining).map(Joining::waiting) : Optional.empty();
+    return membership == null
+        ? Optional.ofNullable(joining).map(Joining::waiting)
+        : Optional.empty();
   }
 
   Duration sessionTimeout() {
-    return seat == null ? Duration.ZERO : seat.sessionTimeout();
+    return membership == null ? Duration.ZERO : membership.sessionTimeout();
   }
 
   View view() {
-    return seat == null ? View.EMPTY : seat.link().view().view();
+    return membership == null ? View.EMPTY : membership.link().view().view();
   }
 
   ClusterInfo info(View view) {
@@ -540,7 +544,7 @@ final class ClusterMember {
   /** As {@link Link#catchUp}; complete at once while the servers do not answer. */
   CompletableFuture<Void> catchUp() {
     return phase == Phase.MEMBER && !isSuspended()
-        ? seat.link().catchUp()
+        ? membership.link().catchUp()
         : CompletableFuture.completedFuture(null);
   }
 
@@ -553,8 +557,9 @@ final class ClusterMember {
   }
 
   <R> CompletableFuture<Outcome<R>> attempt(Function<View, Attempt<R>> change) {
-    Op.Check standing = seat.check();
-    return seat.link()
+    Op.Check standing = membership.check();
+    return membership
+        .link()
         .view()
         .change(now -> {
           Attempt<R> attempt = change.apply(now);
@@ -577,9 +582,9 @@ final class ClusterMember {
       joinFailed(new JoinResult.Transient("node " + settings.node() + " was closed"));
     } else if (phase != Phase.OVER) {
       over("closed");
-    } else if (seat != null) {
+    } else if (membership != null) {
       // it halted, and may be about to report that its I/O is over; what hangs is a death
-      loop.after(settings.ioMargin().multipliedBy(2), seat.link()::close);
+      loop.after(settings.ioMargin().multipliedBy(2), membership.link()::close);
     }
   }
 }

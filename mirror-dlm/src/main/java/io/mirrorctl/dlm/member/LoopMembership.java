@@ -127,12 +127,12 @@ final class LoopMembership implements Membership {
 
   @Override
   public Standing standing() {
-    return member.seat();
+    return member.membership();
   }
 
   @Override
   public Store store() {
-    return member.seat().link().store();
+    return member.membership().link().store();
   }
 
   @Override

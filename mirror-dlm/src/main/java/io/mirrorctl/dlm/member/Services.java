@@ -83,7 +83,10 @@ final class Services {
   /** Holds all I/O for good; goes on when all has returned and the lease has ended. */
   private void ioEnded(CompletableFuture<ServiceResult> result, String what, Runnable next) {
     loop.then(
-        member.gate().hold(HoldCause.LEAVING).thenComposeAsync(_ -> member.seat().settled(), loop),
+        member
+            .gate()
+            .hold(HoldCause.LEAVING)
+            .thenComposeAsync(_ -> member.membership().settled(), loop),
         (_, failure) -> {
           if (failure != null) {
             String text =

@@ -46,7 +46,7 @@ class PlantedArbitrationBugsTest {
         bug(
             "has lost",
             "dlm/member/ClusterMember",
-            "Regroup.lostByAll(view) || Regroup.lostBy(view, seat.id())",
+            "Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())",
             "Regroup.lostByAll(view)"));
   }
 

@@ -41,7 +41,7 @@ class PlantedFencingBugsTest {
         bug(
             "a node vouches for an earlier life whose I/O has not returned",
             "dlm/member/ClusterMember",
-            "ioEnded.thenAcceptBoth(seat.settled(), (_, _) -> end.complete(null));",
+            "ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));",
             "end.complete(null);"));
   }
 

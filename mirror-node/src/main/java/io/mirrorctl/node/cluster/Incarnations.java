@@ -28,7 +28,7 @@ import java.util.function.Consumer;
  * is for any.
  */
 final class Incarnations {
-  private static final System.Logger LOG = System.getLogger(ClusterSeat.class.getName());
+  private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
   private static final long FIRST_PAUSE_MILLIS = 500;
 
   /** Well within the time that the others give a node to come back before they fence it. */

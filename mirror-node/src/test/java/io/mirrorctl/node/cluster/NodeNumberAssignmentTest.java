@@ -212,9 +212,9 @@ class NodeNumberAssignmentTest {
     }
   }
 
-  private ClusterSeat take(ClusterConfig config) throws IOException {
-    return ClusterSeat.take(
-        config, ClusterSeat.newSelf(config), Env.system(), _ -> {}, () -> false);
+  private ClusterMembership take(ClusterConfig config) throws IOException {
+    return ClusterMembership.take(
+        config, ClusterMembership.newSelf(config), Env.system(), _ -> {}, () -> false);
   }
 
   @Tag("proof")
@@ -232,7 +232,7 @@ class NodeNumberAssignmentTest {
             .withSessionTimeout(Duration.ofSeconds(8))
             .withFence("touch %s; until [ -e %s ]; do sleep 0.1; done".formatted(asked, go));
     try (ExecutorService threads = Executors.newCachedThreadPool()) {
-      Future<ClusterSeat> taken = threads.submit(() -> take(late));
+      Future<ClusterMembership> taken = threads.submit(() -> take(late));
       while (Files.notExists(asked)) {
         Thread.sleep(10);
       }

@@ -38,21 +38,21 @@ class HeadCommandTest {
   private static final class Master implements MasterPath {
     private final List<Long> counts = new ArrayList<>();
 
-    private final List<Errand> errands = new ArrayList<>();
+    private final List<ForwardedCommand> commands = new ArrayList<>();
 
-    private boolean note(Errand errand) {
-      errands.add(errand);
-      return counts.add(errand.countsFor()) && counts.add(errand.mayWaitFor());
+    private boolean note(ForwardedCommand forwarded) {
+      commands.add(forwarded);
+      return counts.add(forwarded.countsFor()) && counts.add(forwarded.mayWaitFor());
     }
 
     @Override
-    public boolean start(Batch batch, Errand errand) {
-      return note(errand);
+    public boolean start(Batch batch, ForwardedCommand forwarded) {
+      return note(forwarded);
     }
 
     @Override
-    public ScsiResult execute(Errand errand) {
-      assertThat(note(errand)).isTrue();
+    public ScsiResult execute(ForwardedCommand forwarded) {
+      assertThat(note(forwarded)).isTrue();
       return ScsiResult.GOOD;
     }
 
@@ -132,7 +132,7 @@ class HeadCommandTest {
     assertThat(command.start(Batch.withoutFiles(), ByteBuffer.allocate(512), initiator)).isTrue();
 
     hasLease.set(false);
-    master.errands.getLast().ended(ScsiResult.GOOD);
+    master.commands.getLast().ended(ScsiResult.GOOD);
 
     assertThat(initiator.results).as("the answer").containsExactly(ScsiResult.UNANSWERED);
     assertThat(isOver).isTrue();

@@ -62,7 +62,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private final ConnectionRequests requests;
 
   /** What each batch will bring. */
-  private final Map<Batch, Departure> departures = new ConcurrentHashMap<>();
+  private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
 
   /** The socket is full; the reading thread will go on sending. */
   private volatile boolean blocked;
@@ -138,29 +138,29 @@ final class ClientConnection implements ReplyReader.Requests {
     if (!requests.announce()) {
       return false;
     }
-    Departure departure = departures.get(with); // a batch is used by one thread at a time
-    if (departure == null) {
-      departure = new Departure(with, otherwise);
-      departures.put(with, departure);
-      with.onSubmit(departure);
+    SubmitHook hook = hooks.get(with); // a batch is used by one thread at a time
+    if (hook == null) {
+      hook = new SubmitHook(with, otherwise);
+      hooks.put(with, hook);
+      with.onSubmit(hook);
     }
-    departure.all.add(request);
+    hook.all.add(request);
     return true;
   }
 
-  private final class Departure implements Runnable {
+  private final class SubmitHook implements Runnable {
     private final Batch batch;
     private final Consumer<NbdRequest> otherwise;
     private final List<NbdRequest> all = new ArrayList<>();
 
-    private Departure(Batch batch, Consumer<NbdRequest> otherwise) {
+    private SubmitHook(Batch batch, Consumer<NbdRequest> otherwise) {
       this.batch = batch;
       this.otherwise = otherwise;
     }
 
     @Override
     public void run() {
-      departures.remove(batch);
+      hooks.remove(batch);
       if (requests.addAnnounced(all)) {
         send(CALLER_ROUNDS);
       } else {

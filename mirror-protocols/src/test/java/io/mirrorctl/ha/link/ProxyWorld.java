@@ -18,7 +18,7 @@ import io.mirrorctl.scsi.ForgetfulStore;
 import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.MasterPath.Errand;
+import io.mirrorctl.scsi.MasterPath.ForwardedCommand;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.NexusSession;
 import io.mirrorctl.scsi.Registrant;
@@ -356,18 +356,18 @@ final class ProxyWorld {
     long arrival = atSlave.ticker().read();
     try {
       while (true) {
-        var errand = new Write(path, cdb(initiator), data(number), arrival);
-        if (errand.mayWaitFor() <= 0) {
+        var forwarded = new Write(path, cdb(initiator), data(number), arrival);
+        if (forwarded.mayWaitFor() <= 0) {
           return false;
         }
-        if (errand.countsFor() <= 0) {
+        if (forwarded.countsFor() <= 0) {
           atSlave.sleep(Duration.ofMillis(100));
           if (path.broken) {
             return false;
           }
           continue;
         }
-        ScsiResult result = toMaster.execute(errand);
+        ScsiResult result = toMaster.execute(forwarded);
         boolean again = result == null || result.status() == ScsiStatus.CHECK_CONDITION; // news
         if (!again) {
           return result.status() == ScsiStatus.GOOD;
@@ -420,7 +420,7 @@ final class ProxyWorld {
     }
   }
 
-  private final class Write implements Errand {
+  private final class Write implements ForwardedCommand {
     private final Path path;
     private final byte[] cdb;
     private final ByteBuffer data;

@@ -18,7 +18,7 @@ import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.ArrayDecision;
 import io.mirrorctl.node.daemon.disks.Disks;
@@ -49,7 +49,7 @@ public final class ArrayStarter {
   private final String node;
   private final Duration diskTimeout;
   private final Disks disks;
-  private final Optional<ClusterSeat> seat;
+  private final Optional<ClusterMembership> membership;
   private final AnnouncedDisks announcements;
   private final Env env;
 
@@ -67,13 +67,13 @@ public final class ArrayStarter {
       String node,
       Duration diskTimeout,
       Disks disks,
-      Optional<ClusterSeat> seat,
+      Optional<ClusterMembership> membership,
       AnnouncedDisks announcements,
       Env env) {
     this.node = node;
     this.diskTimeout = diskTimeout;
     this.disks = disks;
-    this.seat = seat;
+    this.membership = membership;
     this.announcements = announcements;
     this.env = env;
   }
@@ -85,10 +85,10 @@ public final class ArrayStarter {
    */
   Mirror start(NodeRequest.Assemble request, List<String> notices) throws IOException {
     try {
-      if (seat.isPresent()) {
+      if (membership.isPresent()) {
         ArrayIdentity identity = identity(request);
         if (identity.kind() == BitmapKind.CLUSTERED) {
-          return share(request, notices, identity, seat.get());
+          return share(request, notices, identity, membership.get());
         }
       }
       if (request.coherent()) {
@@ -164,7 +164,10 @@ public final class ArrayStarter {
   }
 
   private Mirror share(
-      NodeRequest.Assemble request, List<String> notices, ArrayIdentity identity, ClusterSeat in)
+      NodeRequest.Assemble request,
+      List<String> notices,
+      ArrayIdentity identity,
+      ClusterMembership in)
       throws IOException {
     if (request.readOnly()) {
       throw new CommandException(
@@ -222,7 +225,7 @@ public final class ArrayStarter {
     }
   }
 
-  private OpenDisks.Opener openerFor(ClusterNode joined, ClusterSeat in, UUID array) {
+  private OpenDisks.Opener openerFor(ClusterNode joined, ClusterMembership in, UUID array) {
     var access = new DeviceAccess.SharedBy(in.cluster() + "/" + array);
     var self = new NodeIdentity(joined.ensemble(), joined.self().node(), joined.self().number());
     return in.hasReservations()
@@ -243,7 +246,7 @@ public final class ArrayStarter {
 
   /** The search for other arrays of the same names in the node's cluster, if it has one. */
   Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
-    return seat.map(in -> new Namesakes(in, arrays, env));
+    return membership.map(in -> new Namesakes(in, arrays, env));
   }
 
   /** All members that are in use. */
@@ -253,7 +256,7 @@ public final class ArrayStarter {
 
   /** What people call a node of the cluster. May block. */
   String nameOf(int node) {
-    return seat.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
+    return membership.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
   }
 
   private ArrayOptions options(NodeRequest.Assemble request) {
@@ -270,8 +273,8 @@ public final class ArrayStarter {
    * @param force whether to take it although other nodes might not see the same data there
    */
   BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
-    if (array.shared().isPresent() && seat.isPresent()) {
-      ClusterSeat in = seat.get();
+    if (array.shared().isPresent() && membership.isPresent()) {
+      ClusterMembership in = membership.get();
       UUID uuid = array.status().uuid();
       return checked(openerFor(in.node(), in, uuid), force).open(disk);
     }

@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Collection;
@@ -34,7 +34,7 @@ import java.util.stream.Collectors;
 final class Namesakes {
   private static final System.Logger LOG = System.getLogger(Namesakes.class.getName());
 
-  private final ClusterSeat seat;
+  private final ClusterMembership membership;
   private final Supplier<Collection<NodeArray>> arrays;
   private final Executor sequence;
   private final AtomicBoolean due = new AtomicBoolean();
@@ -45,8 +45,8 @@ final class Namesakes {
   /**
    * @param arrays all that this node has in use at the moment
    */
-  Namesakes(ClusterSeat seat, Supplier<Collection<NodeArray>> arrays, Env env) {
-    this.seat = seat;
+  Namesakes(ClusterMembership membership, Supplier<Collection<NodeArray>> arrays, Env env) {
+    this.membership = membership;
     this.arrays = arrays;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
@@ -54,7 +54,7 @@ final class Namesakes {
   /** An array has come or gone. Returns when that is written down, or cannot be. */
   void changed() {
     try {
-      ClusterNode node = seat.node();
+      ClusterNode node = membership.node();
       write(records(node), node.self());
       look();
     } catch (IOException e) {
@@ -75,7 +75,7 @@ final class Namesakes {
       sequence.execute(() -> {
         due.set(false);
         try {
-          look(seat.node());
+          look(membership.node());
         } catch (IOException e) { // out of the cluster: it looks when an array is back
           LOG.log(Level.DEBUG, "other nodes'' arrays are not known: {0}", e.getMessage());
         }
@@ -144,7 +144,7 @@ final class Namesakes {
               UUID there = other.getValue().get(array.name());
               return there != null && !there.equals(array.uuid());
             })
-            .map(other -> seat.nameOf(other.getKey().node()))
+            .map(other -> membership.nameOf(other.getKey().node()))
             .sorted()
             .collect(Collectors.joining(", "));
     Optional<String> notice =

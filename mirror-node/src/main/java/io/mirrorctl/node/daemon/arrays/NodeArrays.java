@@ -10,7 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.PathLost;
 import io.mirrorctl.nbd.server.NbdExports;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
@@ -43,7 +43,7 @@ import java.util.stream.Stream;
  * <p>Threading: any thread. Arrays are assembled and stopped one at a time, and can be looked at
  * meanwhile.
  */
-public final class NodeArrays implements ClusterSeat.Tenant {
+public final class NodeArrays implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(NodeArrays.class.getName());
 
   private final ConcurrentSkipListMap<String, NodeArray> running = new ConcurrentSkipListMap<>();

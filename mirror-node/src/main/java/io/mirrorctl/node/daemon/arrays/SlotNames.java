@@ -6,7 +6,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.cluster.AwayNode;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.SyncState;
 import java.io.IOException;
@@ -22,7 +22,7 @@ import java.util.OptionalLong;
  *
  * @param self the name of this node
  */
-public record SlotNames(String self, Optional<ClusterSeat> seat) {
+public record SlotNames(String self, Optional<ClusterMembership> membership) {
   private static final System.Logger LOG = System.getLogger(SlotNames.class.getName());
 
   /** A status without what other nodes do is better than none. */
@@ -78,8 +78,8 @@ public record SlotNames(String self, Optional<ClusterSeat> seat) {
     if (status.bitmapKind() == BitmapKind.NONE) {
       return List.of();
     }
-    if (seat.isPresent() && array.shared().isPresent()) {
-      return of(array.shared().get(), seat.get(), status);
+    if (membership.isPresent() && array.shared().isPresent()) {
+      return of(array.shared().get(), membership.get(), status);
     }
     return List.of(
         new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
@@ -102,13 +102,13 @@ public record SlotNames(String self, Optional<ClusterSeat> seat) {
         .orElse("of slot " + slot);
   }
 
-  /** See {@link ClusterSeat#away}; none without a cluster. */
+  /** See {@link ClusterMembership#away}; none without a cluster. */
   public List<AwayNode> awayNodes() throws IOException {
-    return seat.isPresent() ? seat.get().away() : List.of();
+    return membership.isPresent() ? membership.get().away() : List.of();
   }
 
   private static List<ArrayDetail.Slot> of(
-      ClusterArray array, ClusterSeat names, ArrayStatus status) {
+      ClusterArray array, ClusterMembership names, ArrayStatus status) {
     List<ArrayDetail.Slot> found = new ArrayList<>();
     List<SlotState> slots = array.lockspace().view().slots();
     for (int slot = 0; slot < slots.size(); slot++) {

@@ -189,7 +189,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
       case CLUSTERED -> {
         String cluster =
             slots
-                .seat()
+                .membership()
                 .orElseThrow(() ->
                     ArrayException.failed(
                         "node %s belongs to no cluster; start it with --cluster and --zookeeper to share the array"

@@ -158,7 +158,9 @@ record Monitoring(
   /** Empty if the node has no cluster, or its part in it does not answer now. */
   private Optional<ClusterLook> look() {
     try {
-      return slots.seat().isPresent() ? Optional.of(slots.seat().get().look()) : Optional.empty();
+      return slots.membership().isPresent()
+          ? Optional.of(slots.membership().get().look())
+          : Optional.empty();
     } catch (IOException e) {
       return Optional.empty();
     }

@@ -9,7 +9,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembers;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.Operations;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -126,24 +126,25 @@ public final class NodeService {
       case NodeRequest.Wait r -> detail(waits.await(r, listener));
       case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);
       case NodeRequest.DryRun(NodeRequest.Eject eject) ->
-          new Outcome(DryRuns.eject(seat().members(), seat().away(), eject));
+          new Outcome(DryRuns.eject(membership().members(), membership().away(), eject));
       case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
       case NodeRequest.Config _ -> config.keys();
-      case NodeRequest.Members _ -> seat().members();
-      case NodeRequest.AwayNodes _ -> seat().away();
-      case NodeRequest.Fencing _ -> seat().operations().fencing();
-      case NodeRequest.Quorum _ -> seat().operations().quorum();
+      case NodeRequest.Members _ -> membership().members();
+      case NodeRequest.AwayNodes _ -> membership().away();
+      case NodeRequest.Fencing _ -> membership().operations().fencing();
+      case NodeRequest.Quorum _ -> membership().operations().quorum();
       case NodeRequest.Locks r -> insight.locks(r.array());
       case NodeRequest.Why r -> insight.why(r.array());
-      case NodeRequest.Eject r -> new Outcome(seat().operations().eject(r.node(), r.fenced()));
-      case NodeRequest.Regroup _ -> new Outcome(seat().operations().regroup());
+      case NodeRequest.Eject r ->
+          new Outcome(membership().operations().eject(r.node(), r.fenced()));
+      case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
       case NodeRequest.RequireFencing r ->
-          new Outcome(seat().operations().requireFencing(r.required()));
+          new Outcome(membership().operations().requireFencing(r.required()));
       case NodeRequest.Unreachable r ->
-          new Outcome(seat().operations().reportUnreachable(r.node()));
+          new Outcome(membership().operations().reportUnreachable(r.node()));
       case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
       case NodeRequest.Targets _ -> iscsi.list();
@@ -226,9 +227,9 @@ public final class NodeService {
     }
   }
 
-  private ClusterSeat seat() throws IOException {
+  private ClusterMembership membership() throws IOException {
     return slots
-        .seat()
+        .membership()
         .orElseThrow(() ->
             ArrayException.failed(
                 "node %s belongs to no cluster; start it with --cluster and --zookeeper"
@@ -238,8 +239,8 @@ public final class NodeService {
   /** The incarnations whose death is not sure yet, and what it waits for. */
   private Map<Long, String> dying() throws IOException {
     Map<Long, String> dying = new HashMap<>();
-    if (slots.seat().isPresent()) {
-      for (ClusterMembers.Member node : slots.seat().get().members().nodes()) {
+    if (slots.membership().isPresent()) {
+      for (ClusterMembers.Member node : slots.membership().get().members().nodes()) {
         node.waiting().ifPresent(why -> dying.put(node.incarnation(), why));
       }
     }
@@ -247,28 +248,28 @@ public final class NodeService {
   }
 
   private String setQuorumOwner(Optional<String> node) throws IOException {
-    Operations operations = seat().operations();
+    Operations operations = membership().operations();
     return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
   }
 
   private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
-    ClusterSeat seat = seat();
-    seat.prepareToLeave();
+    ClusterMembership membership = membership();
+    membership.prepareToLeave();
     iscsi.endHead(); // while the arrays are there, so that no initiator finds its disk broken
     try {
       arrays.stopShared();
     } finally {
       if (shutdown) {
-        seat.shutdown();
+        membership.shutdown();
       } else {
-        seat.leave();
+        membership.leave();
       }
     }
     String done =
         shutdown
             ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits for it; its machine can go down"
             : "node %s has left cluster %s, and runs on for its other arrays; start it again to have it back";
-    return new Outcome(done.formatted(slots.self(), seat.cluster()));
+    return new Outcome(done.formatted(slots.self(), membership.cluster()));
   }
 
   private ArrayDetail sync(NodeRequest.Sync request) throws IOException {

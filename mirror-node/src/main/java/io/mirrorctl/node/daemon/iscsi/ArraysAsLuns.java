@@ -8,7 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.targets.LunArrays;
@@ -31,16 +31,16 @@ final class ArraysAsLuns implements LunArrays {
 
   private final NodeArrays arrays;
   private final LunCards cards;
-  private final Optional<ClusterSeat> seat;
+  private final Optional<ClusterMembership> membership;
   private final Env env;
 
   /** Of all LUNs of this node. */
   private final Set<Admitted> luns = ConcurrentHashMap.newKeySet();
 
-  ArraysAsLuns(String node, NodeArrays arrays, Optional<ClusterSeat> seat, Env env) {
+  ArraysAsLuns(String node, NodeArrays arrays, Optional<ClusterMembership> membership, Env env) {
     this.arrays = arrays;
-    this.cards = new DiskCards(node, arrays, seat);
-    this.seat = seat;
+    this.cards = new DiskCards(node, arrays, membership);
+    this.membership = membership;
     this.env = env;
     arrays.beforeUse(array -> luns.forEach(lun -> lun.ask(array)));
   }
@@ -53,10 +53,10 @@ final class ArraysAsLuns implements LunArrays {
   @Override
   public Found find(String name) throws IOException {
     NodeArray array = arrays.find(name);
-    if (seat.isPresent() && array.shared().isEmpty()) {
+    if (membership.isPresent() && array.shared().isEmpty()) {
       throw ArrayException.failed(
           "%s is an array of this node alone, and a LUN of a cluster is for all its nodes; make one with mirrorctl create NAME DISK DISK --cluster %s"
-              .formatted(name, seat.get().cluster()));
+              .formatted(name, membership.get().cluster()));
     }
     BlockDevice device = array.clients();
     Set<DeviceFeature> features = device.features();
@@ -71,11 +71,11 @@ final class ArraysAsLuns implements LunArrays {
 
   /** Whether nothing that a dead node began can reach the array any more. */
   private boolean isWhole(NodeArray array) {
-    if (seat.isEmpty() || array.shared().isEmpty()) {
+    if (membership.isEmpty() || array.shared().isEmpty()) {
       return true;
     }
     try {
-      return seat.get().node().hasTakenOver(array.shared().get());
+      return membership.get().node().hasTakenOver(array.shared().get());
     } catch (CommandException e) {
       return false;
     }
@@ -185,14 +185,15 @@ final class ArraysAsLuns implements LunArrays {
   }
 
   /** Cards as notes on the disks of the arrays that this node has in use. */
-  private record DiskCards(String node, NodeArrays arrays, Optional<ClusterSeat> seat)
+  private record DiskCards(String node, NodeArrays arrays, Optional<ClusterMembership> membership)
       implements LunCards {
 
     @Override
     public String owner() throws IOException {
-      return seat.isEmpty()
+      return membership.isEmpty()
           ? "node " + node
-          : "cluster %s %s".formatted(seat.get().cluster(), seat.get().node().ensemble());
+          : "cluster %s %s"
+              .formatted(membership.get().cluster(), membership.get().node().ensemble());
     }
 
     @Override

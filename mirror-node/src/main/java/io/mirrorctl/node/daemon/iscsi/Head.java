@@ -11,7 +11,7 @@ import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.ha.HeadGates;
 import io.mirrorctl.ha.link.LinkConfig;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.targets.HeadLink;
 import io.mirrorctl.node.targets.JointTargets;
@@ -44,7 +44,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: each incarnation of the node has a thread for each kind of target.
  */
-final class Head implements ClusterSeat.Tenant, Closeable {
+final class Head implements ClusterMembership.Tenant, Closeable {
   private static final System.Logger LOG = System.getLogger(Head.class.getName());
 
   /** After so long LUNs whose arrays are still missing are not ready, or left to other heads. */

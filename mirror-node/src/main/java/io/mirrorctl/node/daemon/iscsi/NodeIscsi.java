@@ -8,7 +8,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.PlainText;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.TargetConfig;
@@ -43,7 +43,7 @@ public final class NodeIscsi implements Closeable {
 
   private final String name;
   private final TargetConfig config;
-  private final Optional<ClusterSeat> seat;
+  private final Optional<ClusterMembership> membership;
   private final EventFeed events;
   private final Env env;
 
@@ -56,21 +56,25 @@ public final class NodeIscsi implements Closeable {
   private volatile @Nullable Head head;
 
   public NodeIscsi(
-      NodeConfig node, NodeArrays arrays, Optional<ClusterSeat> seat, EventFeed events, Env env) {
+      NodeConfig node,
+      NodeArrays arrays,
+      Optional<ClusterMembership> membership,
+      EventFeed events,
+      Env env) {
     this.name = node.name();
     this.config = node.targets();
-    this.seat = seat;
+    this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new ArraysAsLuns(name, arrays, seat, env);
+    var luns = new ArraysAsLuns(name, arrays, membership, env);
     var logins = new Logins(events);
     this.targets =
-        seat.isPresent()
+        membership.isPresent()
             ? Optional.of(new NodeTargets(name, luns, logins, env))
             : config
                 .directory()
                 .map(directory -> new NodeTargets(name, directory, luns, logins, env));
-    this.news = targets.filter(_ -> seat.isPresent()).map(all -> new TargetNews(all, env));
+    this.news = targets.filter(_ -> membership.isPresent()).map(all -> new TargetNews(all, env));
     this.portals =
         targets
             .filter(_ -> !config.portals().isEmpty())
@@ -133,8 +137,8 @@ public final class NodeIscsi implements Closeable {
 
   /** Learns which arrays are LUNs, before NBD clients can write to any. */
   public void load() throws IOException {
-    if (seat.isPresent()) {
-      news.orElseThrow().begin(seat.get().node());
+    if (membership.isPresent()) {
+      news.orElseThrow().begin(membership.get().node());
     } else if (targets.isPresent()) {
       try {
         targets.get().load();
@@ -149,7 +153,7 @@ public final class NodeIscsi implements Closeable {
 
   /** Makes the targets of the configuration; in a cluster the head does that. */
   public void makeTargets() throws IOException {
-    if (wanted.isPresent() && seat.isEmpty()) {
+    if (wanted.isPresent() && membership.isEmpty()) {
       var _ = WantedLuns.make(wanted.get(), events, env);
     }
   }
@@ -160,12 +164,12 @@ public final class NodeIscsi implements Closeable {
    * @param unwanted as for {@link Head#begin}
    */
   public void serve(BooleanSupplier unwanted) throws IOException {
-    if (portals.isPresent() && seat.isPresent()) {
+    if (portals.isPresent() && membership.isPresent()) {
       var next =
           new Head(
               name, targets.orElseThrow(), portals.get(), wanted, config.interlink(), events, env);
       head = next;
-      next.begin(seat.get().node(), unwanted);
+      next.begin(membership.get().node(), unwanted);
     } else if (portals.isPresent()) {
       portals.get().open(Portals.Side.SINGLE, targets.orElseThrow()::servedAt);
     }
@@ -175,7 +179,7 @@ public final class NodeIscsi implements Closeable {
    * What uses the cluster, each after what it needs. The news come before the arrays: NBD clients
    * must not write to an array that became a LUN meanwhile.
    */
-  public List<ClusterSeat.Tenant> tenantsAround(ClusterSeat.Tenant arrays) {
+  public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
     Head last = head;
     return last == null
         ? List.of(news.orElseThrow(), arrays)
@@ -237,7 +241,7 @@ public final class NodeIscsi implements Closeable {
       return "";
     }
     String words = " iscsi=" + Joiner.on(',').join(addresses());
-    if (seat.isEmpty()) {
+    if (membership.isEmpty()) {
       return words;
     }
     List<String> all = known().orElseThrow().portals();

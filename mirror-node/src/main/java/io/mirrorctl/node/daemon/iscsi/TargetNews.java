@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.iscsi;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.SharedTargets;
 import java.io.IOException;
@@ -12,7 +12,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /** Notifies a node of its cluster's iSCSI targets, and of which nodes serve them. */
-final class TargetNews implements ClusterSeat.Tenant {
+final class TargetNews implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(TargetNews.class.getName());
 
   private final NodeTargets targets;

@@ -15,7 +15,7 @@ import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -68,7 +68,7 @@ public final class Node implements Closeable {
   private final NodeConfig config;
   private final Optional<ControlSocket> socket;
   private final Optional<HttpEndpoint> http;
-  private final Optional<ClusterSeat> seat;
+  private final Optional<ClusterMembership> membership;
   private final EventFeed events;
   private final Env env;
   private final Disks disks;
@@ -88,13 +88,13 @@ public final class Node implements Closeable {
       NodeConfig config,
       Optional<ControlSocket> socket,
       Optional<HttpEndpoint> http,
-      Optional<ClusterSeat> seat,
+      Optional<ClusterMembership> membership,
       EventFeed events,
       Env env) {
     this.config = config;
     this.socket = socket;
     this.http = http;
-    this.seat = seat;
+    this.membership = membership;
     this.events = events;
     this.env = env;
     this.disks = new Disks(config.diskTls(), "node " + config.name());
@@ -104,13 +104,15 @@ public final class Node implements Closeable {
     var catalog = new DiskCatalog(search, startup, last, DeviceNames.HOST::all);
     var announcements = new AnnouncedDisks(disks, search, events, env);
     var starter =
-        new ArrayStarter(config.name(), config.diskTimeout(), disks, seat, announcements, env);
+        new ArrayStarter(
+            config.name(), config.diskTimeout(), disks, membership, announcements, env);
     var next = new NextStart(startup, last, events, env);
     this.arrays = new NodeArrays(exports, starter, catalog, next, events, env);
-    var looker = new ScanDecision.Looker(seat.map(ClusterSeat::cluster), HostName.ours());
+    var looker =
+        new ScanDecision.Looker(membership.map(ClusterMembership::cluster), HostName.ours());
     this.scans = new Scans(config.name(), config.scan(), catalog, looker, arrays, env);
-    this.iscsi = new NodeIscsi(config, arrays, seat, events, env);
-    var slots = new SlotNames(config.name(), seat);
+    this.iscsi = new NodeIscsi(config, arrays, membership, events, env);
+    var slots = new SlotNames(config.name(), membership);
     this.insight = new Insight(slots, arrays, scans, announcements, env);
     this.status = new NodeStatus(config, slots, arrays, scans, iscsi, insight, events, env);
     this.service =
@@ -165,7 +167,7 @@ public final class Node implements Closeable {
       var _ = export(config.nbd().toArray(Endpoint[]::new));
     }
     iscsi.serve(unwanted);
-    seat.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
+    membership.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
     insight.start();
     control.ifPresent(ControlServer::start);
     status.start();
@@ -177,14 +179,14 @@ public final class Node implements Closeable {
     }
   }
 
-  Optional<ClusterSeat> seat() {
-    return seat;
+  Optional<ClusterMembership> membership() {
+    return membership;
   }
 
   /** The node was put out while it started: returns when no I/O of its shared arrays is left. */
   void awaitHalted(String reason) throws IOException {
     arrays.halted(reason);
-    seat.orElseThrow().awaitSilence();
+    membership.orElseThrow().awaitSilence();
   }
 
   public String name() {
@@ -237,7 +239,7 @@ public final class Node implements Closeable {
    */
   private void make(NewArray wanted) throws IOException {
     Optional<String> cluster =
-        wanted.nodes() == 1 ? Optional.empty() : seat.map(ClusterSeat::cluster);
+        wanted.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
     try (OpenDisks open = OpenDisks.toOverwrite(disks, wanted.allDisks())) {
       if (cluster.isPresent() && !wanted.force()) {
         SharedView.check(open.devices());
@@ -313,7 +315,7 @@ public final class Node implements Closeable {
             Joiner.on(',').join(nbdAddresses()),
             iscsi.readyWords(),
             httpAddress().map(address -> " http=" + address).orElse(""),
-            seat.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
+            membership.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
   }
 
   /**
@@ -330,7 +332,7 @@ public final class Node implements Closeable {
     closed = true;
     status.close();
     insight.close();
-    seat.ifPresent(ClusterSeat::prepareToLeave);
+    membership.ifPresent(ClusterMembership::prepareToLeave);
     end();
     LOG.log(Level.INFO, "node {0} has stopped", name());
   }
@@ -347,7 +349,7 @@ public final class Node implements Closeable {
     closed = true;
     status.close();
     insight.close();
-    seat.ifPresent(ClusterSeat::kill);
+    membership.ifPresent(ClusterMembership::kill);
     arrays.halted("the node was killed");
     try {
       end();
@@ -363,7 +365,7 @@ public final class Node implements Closeable {
       http.ifPresent(inReverse::register);
       inReverse.register(events::close);
       socket.ifPresent(inReverse::register);
-      seat.ifPresent(inReverse::register);
+      membership.ifPresent(inReverse::register);
       inReverse.register(iscsi);
       inReverse.register(arrays::end);
       nbd.reversed().forEach(inReverse::register);

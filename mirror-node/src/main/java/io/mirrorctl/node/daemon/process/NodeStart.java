@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterEvent;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.PutOutException;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocket;
@@ -42,7 +42,7 @@ final class NodeStart {
     this.env = env;
     this.unwanted = unwanted;
     this.events = new EventFeed(env.wallClock());
-    this.self = config.cluster().map(ClusterSeat::newSelf);
+    this.self = config.cluster().map(ClusterMembership::newSelf);
   }
 
   Node run() throws IOException, InterruptedException {
@@ -80,13 +80,13 @@ final class NodeStart {
         var joining = new NodeStatus.Joining(config.name());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }
-      Optional<ClusterSeat> seat =
+      Optional<ClusterMembership> membership =
           self.isPresent()
               ? Optional.of(
-                  ClusterSeat.take(
+                  ClusterMembership.take(
                       config.cluster().orElseThrow(), self.get(), env, this::report, unwanted))
               : Optional.empty();
-      return new Node(config, socket, http, seat, events, env);
+      return new Node(config, socket, http, membership, events, env);
     } catch (IOException | RuntimeException | Error e) {
       try (var _ = socket.orElse(null);
           var _ = http.orElse(null)) {
@@ -109,8 +109,8 @@ final class NodeStart {
       node.serve(unwanted);
       return node;
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
-      Optional<String> putOut = node.seat().flatMap(ClusterSeat::putOut);
-      Optional<String> over = node.seat().flatMap(ClusterSeat::over);
+      Optional<String> putOut = node.membership().flatMap(ClusterMembership::putOut);
+      Optional<String> over = node.membership().flatMap(ClusterMembership::over);
       boolean mayTryAgain = closeAfter(node, e, putOut);
       if (over.isEmpty() || !(e instanceof IOException)) {
         throw e;

@@ -5,7 +5,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.Waiter;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
@@ -75,8 +75,10 @@ final class LiveView {
   }
 
   private Cluster look() throws IOException {
-    return slots.seat().isPresent()
-        ? new Cluster(Optional.of(slots.seat().get().look()), slots.seat().get().members().nodes())
+    return slots.membership().isPresent()
+        ? new Cluster(
+            Optional.of(slots.membership().get().look()),
+            slots.membership().get().members().nodes())
         : new Cluster(Optional.empty(), List.of());
   }
 
@@ -93,7 +95,7 @@ final class LiveView {
     List<Peer> nodes = nodes(there, now);
     return new LiveState(
         slots.self(),
-        slots.seat().map(ClusterSeat::cluster),
+        slots.membership().map(ClusterMembership::cluster),
         Problems.of(slots.self(), now, there.look(), shown, absent, nodes),
         shown,
         absent,

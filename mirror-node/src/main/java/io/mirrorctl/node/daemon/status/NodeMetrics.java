@@ -9,7 +9,7 @@ import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
@@ -71,7 +71,7 @@ final class NodeMetrics {
       addArray(array, families);
     }
     scans.absent().forEach(gone -> addState(gone.array(), gone.cause().state(), families));
-    slots.seat().ifPresent(in -> addCluster(in, families));
+    slots.membership().ifPresent(in -> addCluster(in, families));
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
@@ -166,14 +166,14 @@ final class NodeMetrics {
         });
   }
 
-  private void addCluster(ClusterSeat seat, Families to) {
+  private void addCluster(ClusterMembership membership, Families to) {
     Optional<ClusterLook> look = Optional.empty();
     try {
-      look = Optional.of(seat.look());
+      look = Optional.of(membership.look());
     } catch (IOException e) {
       LOG.log(Level.INFO, "metrics: {0}", e.getMessage());
     }
-    String cluster = seat.cluster();
+    String cluster = membership.cluster();
     to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterLook::view).isPresent() ? 1 : 0, cluster);
     to.add(
         Metric.CLUSTER_LEASE_REMAINING,

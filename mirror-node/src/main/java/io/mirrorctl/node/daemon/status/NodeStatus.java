@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterLook;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
@@ -104,7 +104,8 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
             .distinct()
             .filter(array -> !arrays.runs(array))
             .map(array -> "array %s is not in use: %s".formatted(array, reason(array)));
-    return Stream.concat(missing, slots.seat().flatMap(NodeStatus::missing).stream()).toList();
+    return Stream.concat(missing, slots.membership().flatMap(NodeStatus::missing).stream())
+        .toList();
   }
 
   private String reason(String array) {
@@ -115,10 +116,10 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
         .orElse("it was stopped");
   }
 
-  private static Optional<String> missing(ClusterSeat seat) {
+  private static Optional<String> missing(ClusterMembership membership) {
     ClusterLook look;
     try {
-      look = seat.look();
+      look = membership.look();
     } catch (IOException e) {
       return Optional.of(e.getMessage());
     }

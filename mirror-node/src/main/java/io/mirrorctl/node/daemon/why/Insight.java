@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterLook;
-import io.mirrorctl.node.cluster.ClusterSeat;
+import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayLocks;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Waiter;
@@ -108,26 +108,26 @@ public final class Insight implements AutoCloseable {
 
   /** The locks of one shared array, or of all. */
   public List<ArrayLocks> locks(Optional<String> name) throws IOException {
-    ClusterSeat seat =
+    ClusterMembership membership =
         slots
-            .seat()
+            .membership()
             .orElseThrow(() ->
                 ArrayException.failed(
                     "node %s belongs to no cluster, so its arrays have no locks; start it with --cluster and --zookeeper to share them"
                         .formatted(slots.self())));
     List<ArrayLocks> all = new ArrayList<>();
     for (ClusterArray array : name.isPresent() ? List.of(shared(name.get())) : shared()) {
-      all.add(locksOf(array, seat));
+      all.add(locksOf(array, membership));
     }
     return all;
   }
 
-  private ArrayLocks locksOf(ClusterArray array, ClusterSeat seat) throws IOException {
+  private ArrayLocks locksOf(ClusterArray array, ClusterMembership membership) throws IOException {
     return ArrayLocks.of(
         array.name(),
         array.lockspace().name(),
-        seat.locks(array),
-        seat::nameOf,
+        membership.locks(array),
+        membership::nameOf,
         env.wallClock().instant());
   }
 
@@ -141,9 +141,9 @@ public final class Insight implements AutoCloseable {
             : away.isEmpty() ? List.of(arrays.find(name.get())) : List.of();
     Optional<ClusterLook> cluster = Optional.empty();
     Optional<String> silence = Optional.empty();
-    if (slots.seat().isPresent()) {
+    if (slots.membership().isPresent()) {
       try {
-        cluster = Optional.of(slots.seat().get().look());
+        cluster = Optional.of(slots.membership().get().look());
       } catch (IOException e) {
         silence = Optional.of(e.getMessage());
       }
@@ -173,9 +173,9 @@ public final class Insight implements AutoCloseable {
   /** Of an array that is being stopped, and is not among the others any more. */
   private Optional<String> owing(String array) {
     try {
-      return slots.seat().isEmpty()
+      return slots.membership().isEmpty()
           ? Optional.empty()
-          : slots.seat().get().node().arrays().stream()
+          : slots.membership().get().node().arrays().stream()
               .filter(one -> one.name().equals(array))
               .findFirst()
               .flatMap(ClusterArray::owing);
@@ -208,7 +208,7 @@ public final class Insight implements AutoCloseable {
   }
 
   private WaitSources.Shared source(ClusterArray array, Optional<ClusterLook> cluster) {
-    ClusterSeat seat = slots.seat().orElseThrow();
+    ClusterMembership membership = slots.membership().orElseThrow();
     boolean answers =
         cluster.flatMap(ClusterLook::lease).filter(lease -> !lease.zookeeperSilent()).isPresent();
     Map<Integer, String> nodes = new HashMap<>();
@@ -217,9 +217,9 @@ public final class Insight implements AutoCloseable {
     for (int slot = 0; slot < states.size(); slot++) {
       switch (states.get(slot)) {
         case SlotState.Free _ -> {}
-        case SlotState.Member(int node, var _) -> nodes.put(slot, seat.nameOf(node));
+        case SlotState.Member(int node, var _) -> nodes.put(slot, membership.nameOf(node));
         case SlotState.NeedsTakeover(int node, var _, long generation) -> {
-          nodes.put(slot, seat.nameOf(node));
+          nodes.put(slot, membership.nameOf(node));
           long now = env.millis();
           long since = left.getOrDefault(new LeftSlot(array.name(), slot, generation), now);
           gone.add(
@@ -228,13 +228,13 @@ public final class Insight implements AutoCloseable {
       }
     }
     return new WaitSources.Shared(
-        array.slot(), nodes, answers ? locks(array, seat) : Optional.empty(), gone);
+        array.slot(), nodes, answers ? locks(array, membership) : Optional.empty(), gone);
   }
 
   /** What can be said without them is said all the same. */
-  private Optional<ArrayLocks> locks(ClusterArray array, ClusterSeat seat) {
+  private Optional<ArrayLocks> locks(ClusterArray array, ClusterMembership membership) {
     try {
-      return Optional.of(locksOf(array, seat));
+      return Optional.of(locksOf(array, membership));
     } catch (IOException e) {
       LOG.log(Level.INFO, "{0}", e.getMessage());
       return Optional.empty();

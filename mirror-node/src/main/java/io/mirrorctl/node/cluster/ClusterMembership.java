@@ -33,8 +33,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: any thread; methods that throw block.
  */
-public final class ClusterSeat implements Closeable {
-  private static final System.Logger LOG = System.getLogger(ClusterSeat.class.getName());
+public final class ClusterMembership implements Closeable {
+  private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
   private static final String STOPPING = "it is stopping, for its machine to go down";
 
   /** A caller that asks what is waiting needs a quick answer. */
@@ -78,7 +78,7 @@ public final class ClusterSeat implements Closeable {
   private volatile @Nullable LeaveLimit limit;
   private CompletableFuture<Void> keeper = CompletableFuture.completedFuture(null);
 
-  private ClusterSeat(
+  private ClusterMembership(
       ClusterConfig config,
       ClusterNode.Self self,
       Env env,
@@ -120,29 +120,29 @@ public final class ClusterSeat implements Closeable {
   /**
    * Joins the cluster.
    *
-   * @param self the same for all seats that the node has in this process, one after the other
+   * @param self the same for all memberships that the node has in this process, one after the other
    * @param events hears what happens; must not block
    * @param unwanted asked now and then; this fails once it says yes
    * @throws PutOutException if another try may succeed
    * @throws IOException if the node is not in the cluster, with the reason; nothing remains then
    */
-  public static ClusterSeat take(
+  public static ClusterMembership take(
       ClusterConfig config,
       ClusterNode.Self self,
       Env env,
       Consumer<ClusterEvent> events,
       BooleanSupplier unwanted)
       throws IOException {
-    var seat = new ClusterSeat(config, self, env, events, startEmbedded(config));
+    var membership = new ClusterMembership(config, self, env, events, startEmbedded(config));
     boolean taken = false;
     try {
-      seat.moveTo(new Place.In(seat.incarnations.first(unwanted)));
+      membership.moveTo(new Place.In(membership.incarnations.first(unwanted)));
       taken = true;
-      return seat;
+      return membership;
     } finally {
       if (!taken) {
-        seat.closing.complete(null);
-        seat.embedded.ifPresent(EmbeddedZooKeeper::close);
+        membership.closing.complete(null);
+        membership.embedded.ifPresent(EmbeddedZooKeeper::close);
       }
     }
   }

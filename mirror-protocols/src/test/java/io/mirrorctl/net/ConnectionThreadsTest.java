@@ -23,7 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 @Timeout(GiveUp.SECONDS)
-class CrewTest {
+class ConnectionThreadsTest {
   private final ExecutorService threads = Executors.newCachedThreadPool();
 
   @AfterEach
@@ -32,7 +32,7 @@ class CrewTest {
   }
 
   /** Work comes from a queue; an entry of it runs. */
-  private static class Work implements Crew.Duty<Runnable> {
+  private static class Work implements ConnectionThreads.Duty<Runnable> {
     /** Empty for the end. */
     final LinkedBlockingQueue<Optional<Runnable>> coming = new LinkedBlockingQueue<>();
 
@@ -70,14 +70,14 @@ class CrewTest {
     }
   }
 
-  private Crew<Runnable> start(Work work, Executor executor, int limit, Quota extras) {
-    var crew = new Crew<>(work, "crew", executor, limit, extras);
-    threads.execute(crew::lead);
-    return crew;
+  private ConnectionThreads<Runnable> start(Work work, Executor executor, int limit, Quota extras) {
+    var pool = new ConnectionThreads<>(work, "pool", executor, limit, extras);
+    threads.execute(pool::lead);
+    return pool;
   }
 
-  private static void end(Crew<Runnable> crew, Work work) {
-    crew.dismiss(false);
+  private static void end(ConnectionThreads<Runnable> pool, Work work) {
+    pool.dismiss(false);
     work.coming.add(Optional.empty());
     await().until(() -> work.overs.get() == 1);
   }
@@ -86,7 +86,7 @@ class CrewTest {
   void withoutMoreToExpectOneThreadDoesEverything() {
     var work = new Work();
     Quota extras = new Quota(10);
-    Crew<Runnable> crew = start(work, threads, 10, extras);
+    ConnectionThreads<Runnable> pool = start(work, threads, 10, extras);
     Set<Thread> seen = ConcurrentHashMap.newKeySet();
     for (int i = 0; i < 1000; i++) {
       var done = new CountDownLatch(1);
@@ -98,13 +98,13 @@ class CrewTest {
     }
     assertThat(seen).hasSize(1);
     assertThat(extras.used()).isZero();
-    end(crew, work);
+    end(pool, work);
   }
 
   @Test
   void aThreadThatIsHeldUpGetsHelpWhenItIsLookedAfter() {
     var work = new Work();
-    Crew<Runnable> crew = start(work, threads, 10, new Quota(10));
+    ConnectionThreads<Runnable> pool = start(work, threads, 10, new Quota(10));
     var gate = new CountDownLatch(1);
     var passed = new CountDownLatch(1);
     work.add(() -> Uninterruptibles.awaitUninterruptibly(gate));
@@ -112,11 +112,11 @@ class CrewTest {
     await()
         .pollInterval(5, TimeUnit.MILLISECONDS)
         .until(() -> {
-          crew.callIfStuck();
+          pool.callIfStuck();
           return passed.getCount() == 0;
         });
     gate.countDown();
-    end(crew, work);
+    end(pool, work);
   }
 
   @Test
@@ -130,7 +130,7 @@ class CrewTest {
           }
         };
     work.expectMore = true;
-    Crew<Runnable> crew = start(work, threads, 2, new Quota(10));
+    ConnectionThreads<Runnable> pool = start(work, threads, 2, new Quota(10));
     var executed = new LinkedBlockingQueue<Thread>();
     work.add(() -> {
       await().until(() -> work.readers.get() == 1);
@@ -138,7 +138,7 @@ class CrewTest {
     });
     Thread first = executed.take();
     await().until(() -> relieved.contains(first));
-    end(crew, work);
+    end(pool, work);
   }
 
   @Test
@@ -146,7 +146,7 @@ class CrewTest {
     var work = new Work();
     work.expectMore = true;
     Quota extras = new Quota(100);
-    Crew<Runnable> crew = start(work, threads, 5, extras);
+    ConnectionThreads<Runnable> pool = start(work, threads, 5, extras);
     var gate = new CountDownLatch(1);
     var running = new AtomicInteger();
     for (int i = 0; i < 20; i++) {
@@ -156,13 +156,13 @@ class CrewTest {
       });
     }
     await().until(() -> running.get() == 5);
-    crew.callIfStuck();
-    crew.callIfStuck();
+    pool.callIfStuck();
+    pool.callIfStuck();
     assertThat(extras.used()).isEqualTo(4);
     assertThat(work.coming).hasSize(15);
     gate.countDown();
     await().until(work.coming::isEmpty);
-    end(crew, work);
+    end(pool, work);
     assertThat(extras.used()).isZero();
   }
 
@@ -171,7 +171,7 @@ class CrewTest {
     var work = new Work();
     work.expectMore = true;
     Quota extras = new Quota(100);
-    Crew<Runnable> crew =
+    ConnectionThreads<Runnable> pool =
         start(
             work,
             _ -> {
@@ -185,7 +185,7 @@ class CrewTest {
     }
     Uninterruptibles.awaitUninterruptibly(done);
     assertThat(extras.used()).isZero();
-    end(crew, work);
+    end(pool, work);
   }
 
   @Test
@@ -193,7 +193,7 @@ class CrewTest {
     var work = new Work();
     work.expectMore = true;
     var leftInterrupted = new AtomicInteger();
-    Crew<Runnable> crew =
+    ConnectionThreads<Runnable> pool =
         start(
             work,
             task ->
@@ -217,7 +217,7 @@ class CrewTest {
     });
     started.await();
     await().until(() -> work.readers.get() == 1);
-    crew.dismiss(true);
+    pool.dismiss(true);
     work.coming.add(Optional.empty());
     await().until(() -> work.overs.get() == 1);
     assertThat(interrupted).isTrue();
@@ -229,7 +229,7 @@ class CrewTest {
     var work = new Work();
     work.chance = new Random(1);
     Quota extras = new Quota(6);
-    Crew<Runnable> crew = start(work, threads, 8, extras);
+    ConnectionThreads<Runnable> pool = start(work, threads, 8, extras);
     int pieces = 20_000;
     var done = new AtomicInteger();
     var meeting = new LinkedBlockingQueue<Integer>(2);
@@ -249,30 +249,30 @@ class CrewTest {
         .pollInterval(1, TimeUnit.MILLISECONDS)
         .atMost(GiveUp.AFTER)
         .until(() -> {
-          crew.callIfStuck();
+          pool.callIfStuck();
           return done.get() == pieces;
         });
     assertThat(work.mostReaders.get()).isEqualTo(1);
-    end(crew, work);
+    end(pool, work);
     assertThat(done.get()).isEqualTo(pieces);
     assertThat(extras.used()).isZero();
     assertThat(work.overs.get()).isEqualTo(1);
   }
 
   @Test
-  void aCrewThatIsDismissedBeforeItBeginsEndsWhenItsFirstThreadHasCome() {
+  void aPoolThatIsDismissedBeforeItBeginsEndsWhenItsFirstThreadHasCome() {
     var work = new Work();
     work.coming.add(Optional.empty());
-    var crew = new Crew<>(work, "crew", threads, 5, new Quota(10));
-    crew.dismiss(true);
+    var pool = new ConnectionThreads<>(work, "pool", threads, 5, new Quota(10));
+    pool.dismiss(true);
     assertThat(work.overs).hasValue(0);
-    crew.lead();
+    pool.lead();
     assertThat(work.overs).hasValue(1);
   }
 
-  /** A crew whose reader role is lent needs no thread, and does not end before the role is back. */
+  /** A pool whose reader role is lent needs no thread, and does not end before the role is back. */
   @Test
-  void aLentRoleKeepsACrewWithoutThreads() throws InterruptedException {
+  void aLentRoleKeepsAPoolWithoutThreads() throws InterruptedException {
     var lends = new AtomicBoolean(true);
     var lent = new CountDownLatch(1);
     var work =
@@ -288,22 +288,22 @@ class CrewTest {
           }
         };
     Quota extras = new Quota(10);
-    Crew<Runnable> crew = start(work, threads, 10, extras);
+    ConnectionThreads<Runnable> pool = start(work, threads, 10, extras);
     lent.await();
     lends.set(false);
     var done = new CountDownLatch(1);
     work.add(done::countDown);
-    crew.callIfStuck();
-    crew.callIfStuck();
+    pool.callIfStuck();
+    pool.callIfStuck();
     assertThat(work.readers).hasValue(0);
-    threads.execute(crew::goOn);
+    threads.execute(pool::goOn);
     done.await();
-    end(crew, work);
+    end(pool, work);
     assertThat(extras.used()).isZero();
   }
 
   @Test
-  void aCrewEndsWhenTheRoleComesBackThatItHadLent() throws InterruptedException {
+  void aPoolEndsWhenTheRoleComesBackThatItHadLent() throws InterruptedException {
     var lent = new CountDownLatch(1);
     var work =
         new Work() {
@@ -317,11 +317,11 @@ class CrewTest {
             lent.countDown();
           }
         };
-    Crew<Runnable> crew = start(work, threads, 10, new Quota(10));
+    ConnectionThreads<Runnable> pool = start(work, threads, 10, new Quota(10));
     lent.await();
-    crew.dismiss(true);
+    pool.dismiss(true);
     assertThat(work.overs).hasValue(0);
-    crew.goOn();
+    pool.goOn();
     assertThat(work.overs).hasValue(1);
   }
 }

@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Whether a colleague is called when the role is laid down is the {@link Duty}'s choice. If it
  * declines and the request takes long, {@link #callIfStuck} makes up for it.
  *
- * <p>The role can also be {@linkplain Duty#lendsRole lent}: no thread of the crew reads then, and
+ * <p>The role can also be {@linkplain Duty#lendsRole lent}: no thread of the pool reads then, and
  * there need not be any.
  *
  * <p>Threading: safe from any thread. Ends when {@link #dismiss} was called and every thread has
@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
  *
  * @param <T> a piece of work
  */
-public final class Crew<T> {
+public final class ConnectionThreads<T> {
 
   /** What the threads do; none of these methods throws. */
   public interface Duty<T> {
@@ -43,7 +43,7 @@ public final class Crew<T> {
     void execute(T work);
 
     /**
-     * Whether a reader outside the crew, not notified yet, is to continue reading; asked of the
+     * Whether a reader outside the pool, not notified yet, is to continue reading; asked of the
      * thread with the reader role.
      */
     default boolean lendsRole() {
@@ -98,9 +98,9 @@ public final class Crew<T> {
    * @param name for the threads while they work here
    * @param threads starts a thread at once for each task
    * @param limit threads at most
-   * @param extras how many threads beyond the first one of each, all crews together may have
+   * @param extras how many threads beyond the first one of each, all pools together may have
    */
-  public Crew(Duty<T> duty, String name, Executor threads, int limit, Quota extras) {
+  public ConnectionThreads(Duty<T> duty, String name, Executor threads, int limit, Quota extras) {
     this.duty = duty;
     this.name = name;
     this.threads = threads;
@@ -161,7 +161,7 @@ public final class Crew<T> {
 
   /**
    * Runs something that may hold the calling thread for ever, and that is nobody's business: the
-   * crew may end without this thread.
+   * pool may end without this thread.
    */
   public void apart(Runnable task) {
     stepAside(1);
@@ -253,7 +253,7 @@ public final class Crew<T> {
       idle.remove(self);
       return left > 0;
     } catch (InterruptedException e) {
-      // the crew is dismissed, or the device left the interrupt set; the caller sees both
+      // the pool is dismissed, or the device left the interrupt set; the caller sees both
       if (self.called) {
         coming.decrementAndGet();
       }
@@ -329,7 +329,7 @@ public final class Crew<T> {
     } finally {
       lock.unlock();
     }
-    // from here on nobody interrupts this thread on behalf of this crew
+    // from here on nobody interrupts this thread on behalf of this pool
     Thread.interrupted();
     self.thread.setName(self.ownName);
     if (lends) {
@@ -363,7 +363,7 @@ public final class Crew<T> {
     private final String ownName;
     private final Condition wakeUp;
 
-    /** Guarded by the crew's lock. */
+    /** Guarded by the pool's lock. */
     private boolean called;
 
     Member(Thread thread, String ownName, Condition wakeUp) {
