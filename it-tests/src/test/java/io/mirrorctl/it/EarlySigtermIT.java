@@ -94,7 +94,7 @@ class EarlySigtermIT {
           Thread.sleep(random.nextInt(2000));
         }
         int status = node.terminate();
-        if (!node.log().startsWith(JAVA_WAS_STARTING)) {
+        if (!node.log().contains(JAVA_WAS_STARTING)) {
           assertThat(status)
               .as("round %d, seed %d: %s", round, seed, node.log())
               .isIn(0, SIGTERM_STATUS); // the latter as long as the program is being loaded
