@@ -137,19 +137,10 @@ class AttachFaultsIT {
   void aMountThatIsNotSeenFromHereKeepsItAttached() throws IOException {
     Tool.of("umount", mountPoint).run();
     Path there = directory.resolve("there");
-    String withoutOthers = // a copy of their mounts would keep those devices in use
-        "awk '$1 ~ \"^/dev/loop\" { print $2 }' /proc/mounts | xargs -r umount --lazy; ";
-    String script = withoutOthers + "mount \"$0\" \"$1\" && touch \"$2\" && exec sleep 1000";
     var elsewhere =
-        List.of(
-            "unshare",
-            "--mount",
-            "sh",
-            "-c",
-            script,
-            device().toString(),
-            mountPoint.toString(),
-            there.toString());
+        new ArrayList<>(
+            Mounts.shellApart("mount \"$0\" \"$1\" && touch \"$2\" && exec sleep 1000"));
+    elsewhere.addAll(List.of(device().toString(), mountPoint.toString(), there.toString()));
     try (var mount = Background.start(elsewhere, directory.resolve("mount.log"))) {
       mount.await("the mount", () -> Files.exists(there));
 

@@ -110,6 +110,8 @@ class JointHeadsIT {
 
             ByteBuffer read = reads.command(0, "28 00 " + range, new byte[0], data.length).data();
             assertThat(read).isEqualTo(ByteBuffer.wrap(data));
+          } catch (IOException e) {
+            throw new IOException("%s, n%d%n%s".formatted(lun.mode(), head + 1, heads.logs()), e);
           }
         }
       }

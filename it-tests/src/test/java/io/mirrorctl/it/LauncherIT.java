@@ -381,9 +381,9 @@ class LauncherIT {
   }
 
   private Tool start(Path program, Object... arguments) {
-    var command = new ArrayList<Object>(List.of("unshare", "--mount", "sh", "-c"));
-    command.add(
-        "mkdir -p /usr/lib/jvm && mount --bind \"$JVMS\" /usr/lib/jvm && PATH=$PROGRAMS exec \"$@\"");
+    String inPlace =
+        "mkdir -p /usr/lib/jvm && mount --bind \"$JVMS\" /usr/lib/jvm && PATH=$PROGRAMS exec \"$@\"";
+    var command = new ArrayList<Object>(Mounts.shellApart(inPlace));
     command.add("sh");
     command.add(program);
     command.addAll(List.of(arguments));

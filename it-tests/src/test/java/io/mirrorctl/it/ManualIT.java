@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Manual;
@@ -234,6 +235,10 @@ class ManualIT {
   void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
     HostNeeds.requireRoot();
     String node = "mirrorctl node --cluster lab --assemble vol=a,b";
+    String withoutIt =
+        Mounts.shellApart("mount -t tmpfs none only1 && exec \"$@\"").stream()
+            .map(word -> "'" + word.replace("'", "'\\''") + "'")
+            .collect(joining(" "));
 
     String printed =
         type(
@@ -241,8 +246,7 @@ class ManualIT {
             "mirrorctl create vol a b --cluster lab --assume-clean",
             node + " --name n1 --socket n1.sock --embedded-zookeeper zk > n1.log 2>&1 &",
             "ready n1.log",
-            "unshare --mount sh -c 'mount -t tmpfs none only1 && exec \"$@\"' - %s --name n2"
-                    .formatted(node)
+            "%s - %s --name n2".formatted(withoutIt, node)
                 + " --zookeeper $(sed -n 's/^ready.*zookeeper=//p' n1.log) > n2.log 2>&1 &",
             "ready n2.log",
             "mirrorctl add vol only1/new --socket n1.sock &",

@@ -4,10 +4,20 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
 
 /** The kernel's list of mounts. */
 final class Mounts {
   private Mounts() {}
+
+  /**
+   * A shell for this script in a mount namespace of its own. The namespace drops its copies of the
+   * tests' mounts first, as they would keep the devices of other tests in use.
+   */
+  static List<String> shellApart(String script) {
+    String drop = "awk '$2 ~ /junit/ { print $2 }' /proc/mounts | xargs -r umount -lq; ";
+    return List.of("unshare", "--mount", "sh", "-c", drop + script);
+  }
 
   static boolean isMountPoint(Path path) {
     String wanted = path.toAbsolutePath().normalize().toString();
