@@ -27,6 +27,7 @@
 
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
+    <maven.compiler.fork>true</maven.compiler.fork>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-11-20T00:00:00Z</project.build.outputTimestamp>
 
@@ -59,16 +60,19 @@
     <spotless.version>3.11.0</spotless.version>
     <!-- the opening is for simulations and tests of interleavings: they schedule virtual threads themselves; on two cores the common
          pool has one thread, and what tests start side by side would run one after the other -->
-    <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false -Xmx1g -XX:+UseSerialGC -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.proof=${test.proof}</test.jvmArgs>
-    <test.proof>false</test.proof>
+    <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false -Xmx1g -XX:+UseSerialGC -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
+    <!-- one of so many seeds is run -->
+    <test.part>64</test.part>
     <!-- classes that may have failed by chance; 0 where tests look for what is rare -->
     <test.repeated>3</test.repeated>
     <!-- compiling better pays only in the long forms -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
-    <!-- classes side by side -->
-    <test.forks>5</test.forks>
+    <!-- classes side by side: more hide their waits, but each process takes some ten seconds to warm up -->
+    <test.forks>4</test.forks>
+    <!-- so that no class that waits for long comes last -->
+    <test.order>alphabetical</test.order>
     <test.phase>test</test.phase>
-    <test.groups>!proof &amp; !nightly</test.groups>
+    <test.groups>!proof &amp; !extra &amp; !nightly</test.groups>
   </properties>
 
   <dependencyManagement>
@@ -333,7 +337,7 @@
               <configuration>
                 <groups>${test.groups}</groups>
                 <forkCount>${test.forks}</forkCount>
-                <runOrder>alphabetical</runOrder>
+                <runOrder>${test.order}</runOrder>
                 <redirectTestOutputToFile>true</redirectTestOutputToFile>
                 <!-- the second run says what that means -->
                 <testFailureIgnore>true</testFailureIgnore>
@@ -410,7 +414,6 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.16.0</version>
         <configuration>
-          <fork>true</fork>
           <showWarnings>true</showWarnings>
           <failOnWarning>true</failOnWarning>
           <compilerArgs>
@@ -485,8 +488,8 @@
       <!-- mvn verify -Pproof: tests that take too long for each build; see CONTRIBUTING.md -->
       <id>proof</id>
       <properties>
-        <test.groups>(proof | seeds) &amp; !nightly</test.groups>
-        <test.proof>true</test.proof>
+        <test.groups>(proof | seeds) &amp; !extra &amp; !nightly</test.groups>
+        <test.part>8</test.part>
       </properties>
     </profile>
     <profile>

@@ -10,6 +10,11 @@
   <name>mirror-dlm</name>
   <description>The lock manager: DLM modes, membership and broadcasts</description>
 
+  <properties>
+    <test.forks>5</test.forks>
+    <test.order>reversealphabetical</test.order>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>io.mirrorctl</groupId>

@@ -15,6 +15,7 @@ class BenchIT {
 
   @TempDir Path directory;
 
+  @Tag("extra")
   @Test
   void everyServerIsMeasuredInEveryJob() {
     var output =

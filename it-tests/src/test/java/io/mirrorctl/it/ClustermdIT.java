@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.it.NodePair.Loss;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -43,9 +44,10 @@ class ClustermdIT {
   /** How one of them ended; without a failure it went well. */
   private record End(Scenario scenario, Loss loss, String failure) {}
 
+  @Tag("seeds")
   @Test
   void everyScenarioLosesANodeInOneWay() {
-    List<Scenario> all = ClustermdScenarios.all();
+    List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.ofRaid1();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
     List<Batch> batches = new ArrayList<>();
     for (int i = 0; i < real.size(); i++) {

@@ -11,7 +11,11 @@ final class ClustermdScenarios {
   private ClustermdScenarios() {}
 
   static List<Scenario> all() {
-    return Stream.concat(both("r1", "a b"), both("r10", "a b c")).toList();
+    return Stream.concat(ofRaid1().stream(), both("r10", "a b c")).toList();
+  }
+
+  static List<Scenario> ofRaid1() {
+    return both("r1", "a b").toList();
   }
 
   private static Stream<Scenario> both(String level, String members) {

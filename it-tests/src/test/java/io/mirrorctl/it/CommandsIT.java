@@ -20,6 +20,7 @@ class CommandsIT {
   @TempDir Path directory;
 
   /** Services and containers often have none. */
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(strings = {"", "C"})
   void withoutALocaleADiskMayHaveAnUmlaut(String locale) throws IOException {

@@ -18,6 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ConfigIT {
   @TempDir Path directory;
 
+  @Tag("proof")
   @Test
   void aNodeComesBackWithItsArraysAfterAKillAndFindsADiskThatMoved() throws Exception {
     Path a = directory.resolve("a.img");

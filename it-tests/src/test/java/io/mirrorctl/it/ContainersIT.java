@@ -47,6 +47,7 @@ class ContainersIT {
     run(EXAMPLE, List.of(Blow.CRASH, Blow.PAUSE, Blow.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
+  @Tag("extra")
   @Test
   void nodesSurviveTheLossOfTheirWaysToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, ContainerTrouble.ON_SERVERS, Duration.ZERO);

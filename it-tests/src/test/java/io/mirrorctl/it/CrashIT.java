@@ -33,7 +33,7 @@ class CrashIT {
     onFiles(2, BitmapKind.INTERNAL, 65536, 3);
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void nothingPromisedIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);

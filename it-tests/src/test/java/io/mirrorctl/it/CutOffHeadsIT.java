@@ -7,6 +7,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Heads of LUNs lose ZooKeeper, each other, or both, under {@link HeadRounds}. */
+@Tag("seeds")
 @Tag("safety")
 @Tag("proof")
 class CutOffHeadsIT {

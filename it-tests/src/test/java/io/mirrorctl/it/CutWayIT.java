@@ -50,11 +50,13 @@ class CutWayIT {
     assertThat(lose(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
   }
 
+  @Tag("extra")
   @Test
   void aNodeOfAnEarlierReleaseDoesNot() throws Exception {
     assertThat(lose(Jvm.mirrorctl(), released())).doesNotContain(CUT);
   }
 
+  @Tag("extra")
   @Test
   void aServerOfAnEarlierReleaseCutsNone() throws Exception {
     assertThat(lose(released(), Jvm.mirrorctl())).doesNotContain(CUT);

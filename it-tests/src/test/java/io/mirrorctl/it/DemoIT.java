@@ -52,6 +52,7 @@ class DemoIT {
     return text.replaceAll("\\s+", " ");
   }
 
+  @Tag("proof")
   @Test
   void theDemoHoldsAndLeavesNothingBehind() {
     var run = demo("--size", "24M").run();
@@ -76,7 +77,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
     var run = demo("--checksums", "--json").run();
@@ -94,7 +95,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void aDiskWithTwoPathsOutlivesANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();
@@ -117,7 +118,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void anyFileWillDoAndTheDisksAreKeptOnRequest() throws IOException {
     Path input = Files.write(directory.resolve("small"), new byte[1000]);

@@ -78,6 +78,7 @@ class EarlySigtermIT {
     assertUsable("m", disks);
   }
 
+  @Tag("extra")
   @Test
   void atAnyMomentItStopsCleanly() throws Exception {
     long seed = System.nanoTime();

@@ -110,6 +110,7 @@ class FaultIT {
 
   // ---- reads
 
+  @Tag("proof")
   @Test
   void aReadErrorIsMendedFromTheOtherMemberAndCounted() throws Exception {
     DiskFault[] bad =

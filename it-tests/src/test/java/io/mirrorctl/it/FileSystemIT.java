@@ -62,6 +62,7 @@ class FileSystemIT {
     assertThat(MemberFiles.sameData(members.get(0), members.get(1))).isTrue();
   }
 
+  @Tag("proof")
   @Test
   void fstrimGivesSpaceBackOnABlockDeviceAndAtAnNbdServer() throws Exception {
     List<Path> images = ArrayOnDisks.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);

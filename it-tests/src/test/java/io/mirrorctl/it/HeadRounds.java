@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.node.targets.TargetMode;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -31,10 +32,10 @@ final class HeadRounds {
     this.luns = luns;
   }
 
-  /** Each head gets into each of these troubles once. */
+  /** The heads take turns in these troubles. With all {@link Seeds}, each head gets into each. */
   static void run(Path directory, HeadTrouble... troubles)
       throws IOException, InterruptedException {
-    run(directory, 2 * troubles.length, List.of(troubles));
+    run(directory, (Seeds.areAll() ? 2 : 1) * troubles.length, List.of(troubles));
   }
 
   /**
@@ -59,9 +60,10 @@ final class HeadRounds {
   private static List<Round> choose(int count, List<HeadTrouble> troubles) {
     var random = new SplittableRandom(SEED);
     var rounds = new ArrayList<Round>();
-    for (HeadTrouble trouble : troubles) {
-      rounds.add(new Round(trouble, 0));
-      rounds.add(new Round(trouble, 1));
+    for (int turn = 0; turn < 2 && rounds.size() < count; turn++) {
+      for (int i = 0; i < troubles.size(); i++) {
+        rounds.add(new Round(troubles.get(i), (i + turn) % 2));
+      }
     }
     while (rounds.size() < count) {
       rounds.add(new Round(troubles.get(random.nextInt(troubles.size())), random.nextInt(2)));

@@ -94,6 +94,7 @@ class HungDiskIT {
     assertThat(MemberFiles.sameData(files.get(0), files.get(1))).isTrue();
   }
 
+  @Tag("proof")
   @Test
   void theArrayGoesOnWithoutADiskOnAFrozenFileSystem() throws Exception {
     Path image = directory.resolve("image");

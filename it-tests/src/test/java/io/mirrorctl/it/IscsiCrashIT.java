@@ -25,6 +25,7 @@ class IscsiCrashIT {
 
   @TempDir Path directory;
 
+  @Tag("extra")
   @Test
   void initiatorsLoseNothingPromisedOnFiles() throws IOException, InterruptedException {
     onFiles(2);

@@ -104,6 +104,7 @@ class LeftBehindIT {
     }
   }
 
+  @Tag("extra")
   @Test
   void bothSlotsAreDirtyAndOneNodeAssembles() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
@@ -116,6 +117,7 @@ class LeftBehindIT {
     assertEqualAndClean(files);
   }
 
+  @Tag("extra")
   @Test
   void onlyChunkZeroIsDirtyInTheSlotOfADeadNode() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);

@@ -86,6 +86,7 @@ class ManualIT {
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwxr-xr-x"));
   }
 
+  @Tag("extra")
   @Test
   void theFirstCommandsOfACheckoutRunTheDemo() {
     Tool.Output demo =

@@ -25,6 +25,7 @@ class NbdMemberIT {
 
   @TempDir Path directory;
 
+  @Tag("proof")
   @Test
   void aServerThatIsKilledAndStartedAgainUnderLoadStaysAMember() throws Exception {
     List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);

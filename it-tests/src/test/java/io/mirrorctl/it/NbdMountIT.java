@@ -10,6 +10,7 @@ import java.util.List;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -51,6 +52,7 @@ class NbdMountIT {
     }
   }
 
+  @Tag("proof")
   @Test
   void aDamagedFileSystemDoesNotPassTheCheck() {
     try (var mount = NbdMount.connect(uri, directory.resolve("a")).format()) {

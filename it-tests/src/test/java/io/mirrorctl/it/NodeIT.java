@@ -169,6 +169,7 @@ class NodeIT {
     }
   }
 
+  @Tag("proof")
   @Test
   void aSecondNodeIsKeptFromTheSocketAndFromTheDisks() {
     List<Path> disks = disks();

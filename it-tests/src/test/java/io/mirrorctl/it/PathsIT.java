@@ -23,6 +23,7 @@ class PathsIT {
 
   @TempDir Path directory;
 
+  @Tag("proof")
   @Test
   void noAcknowledgedWriteIsLostWhenPathsBreak() throws IOException, InterruptedException {
     List<Path> disks = ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 16);

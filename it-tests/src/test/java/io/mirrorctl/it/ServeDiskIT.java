@@ -259,7 +259,7 @@ class ServeDiskIT {
     assertThat(Files.readString(state)).isEqualTo("rubbish\n");
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void nodesReachADiskServerOverTls() throws Exception {
     LibnbdCertificates tls = LibnbdCertificates.make(directory.resolve("tls"));

@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
  * when it fails tells how to repeat the faults, and where everything is.
  */
 @Tag("safety")
-@Tag("proof")
+@Tag("extra")
 class SoakIT {
   /** For a machine with much else to do. */
   private static final Duration LIMIT = Duration.ofMinutes(15);

@@ -90,6 +90,7 @@ class TlsIT {
     return Files.write(directory.resolve(name), data);
   }
 
+  @Tag("proof")
   @Test
   void clientsWithACertificateAreServedAndOthersAreNot() throws Exception {
     NodeProcess server = server();
@@ -133,7 +134,7 @@ class TlsIT {
     assertThat(server.terminate()).isZero();
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void anExportOfNbdkitIsAMemberOverTls() throws Exception {
     Path remote = random("remote", 0);

@@ -21,10 +21,12 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A node that stands still while another changes the array, and a third party asks why. */
+@Tag("proof")
 class WhyIT {
   /** So long that n2 is not ejected while it is looked at. */
   private static final Duration SESSION = Duration.ofSeconds(18);

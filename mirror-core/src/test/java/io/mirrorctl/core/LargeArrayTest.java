@@ -15,6 +15,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -27,6 +28,7 @@ class LargeArrayTest {
 
   @TempDir private Path directory;
 
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void itsBitmapCostsLittleMemoryMoreThanThatOfASmallArray(boolean clean) throws Exception {

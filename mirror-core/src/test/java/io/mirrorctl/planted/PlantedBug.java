@@ -3,6 +3,7 @@ package io.mirrorctl.planted;
 import static com.google.common.base.Preconditions.checkState;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.Seeds;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -53,6 +54,14 @@ public record PlantedBug(String name, String what, List<Patch> patches, Optional
   /** The same, of which no life can show anything. */
   public PlantedBug harmlessAs(String reason) {
     return new PlantedBug(name, what, patches, Optional.of(reason));
+  }
+
+  /** Whether this build looks for it. Fails in every build if the source has no place for it. */
+  public boolean isSought() throws IOException {
+    for (String file : files()) {
+      String _ = source(file);
+    }
+    return Seeds.has(name);
   }
 
   /** The files that have the bug in them. */

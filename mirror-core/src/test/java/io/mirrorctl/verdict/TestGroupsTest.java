@@ -20,11 +20,13 @@ import org.junit.platform.launcher.tagexpression.TagExpression;
 /** What CONTRIBUTING.md says of the commands that run tests is true. */
 class TestGroupsTest {
   private static final Path PROJECT = Path.of("..");
-  private static final Pattern GROUPS = Pattern.compile("<test.groups>([^$<]+)</test.groups>");
+  private static final Pattern GROUPS =
+      Pattern.compile("(?:<test.groups>|'-Dtest.groups=)([^$<']+)");
   private static final Pattern TAG = Pattern.compile("@Tag\\(\"?([\\w.]+)\"?\\)");
   private static final Pattern CLASS = Pattern.compile("`(\\w+)`");
-  private static final Set<String> TAGS = Set.of("proof", "seeds", "nightly", FailedTest.SAFETY);
-  private static final Pattern LATER = Pattern.compile("@Tag\\(\"(?:proof|nightly)\"\\)");
+  private static final Set<String> TAGS =
+      Set.of("proof", "seeds", "extra", "nightly", FailedTest.SAFETY);
+  private static final Pattern LATER = Pattern.compile("@Tag\\(\"(?:proof|extra|nightly)\"\\)");
 
   private static String read(String file) throws IOException {
     return Files.readString(PROJECT.resolve(file));
@@ -44,10 +46,10 @@ class TestGroupsTest {
     }
   }
 
-  /** What each build runs, and what the proof does. */
+  /** What each build runs, what the proof does, and what is left to {@code .ci/long}. */
   private static List<TagExpression> groups() throws IOException {
     return GROUPS
-        .matcher(read("pom.xml"))
+        .matcher(read("pom.xml") + read(".ci/long"))
         .results()
         .map(found -> found.group(1).replace("&amp;", "&"))
         .map(text -> TagExpression.parseFrom(text).tagExpressionOrThrow(IllegalStateException::new))
@@ -56,7 +58,7 @@ class TestGroupsTest {
 
   @Test
   void theTableNamesTheTagsThatEachCommandRuns() throws IOException {
-    List<String> commands = List.of("mvn verify", "mvn verify -Pproof");
+    List<String> commands = List.of("mvn verify", "mvn verify -Pproof", ".ci/long");
     for (int i = 0; i < commands.size(); i++) {
       String start = "| `%s` |".formatted(commands.get(i));
       String row =
@@ -76,10 +78,10 @@ class TestGroupsTest {
   }
 
   @Test
-  void eachBuildAndTheProofTogetherRunAllButTheLongForms() throws IOException {
+  void theCommandsTogetherRunAllButTheLongForms() throws IOException {
     List<TagExpression> groups = groups();
 
-    assertThat(groups).hasSize(2);
+    assertThat(groups).hasSize(3);
     for (Set<String> tags : Sets.powerSet(TAGS)) {
       var all = tags.stream().map(TestTag::create).toList();
       assertThat(groups.stream().anyMatch(group -> group.evaluate(all)))
@@ -87,6 +89,7 @@ class TestGroupsTest {
           .isEqualTo(!tags.contains("nightly"));
     }
     assertThat(read(".ci/run")).contains(" verify ", " verify -Pproof");
+    assertThat(read(".ci/long")).as("all seeds").contains(" -Dtest.part=1)");
   }
 
   @Test

@@ -15,6 +15,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -42,6 +43,7 @@ class KeptLocksThreadsTest {
     assertThat(lock.convert(LockMode.NL).join()).isInstanceOf(Granted.class);
   }
 
+  @Tag("proof")
   @Test
   void whoTakesALockAllTheTimeNeverHasItTogetherWithAnotherNode() throws Exception {
     try (var servers = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));

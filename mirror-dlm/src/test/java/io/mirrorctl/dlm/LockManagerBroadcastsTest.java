@@ -33,6 +33,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -189,6 +190,7 @@ class LockManagerBroadcastsTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aMemberThatDoesNotAnswerIsEjectedAndTheSenderGoesOn() throws Exception {
     try (var one = new HearingNode(cluster(), 1, HASTY);

@@ -236,6 +236,7 @@ class LockManagerTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void whoDiesKeepsNobodyOutOfALockspaceNorOfItsBroadcasts() throws Exception {
     var two = new LockspaceSettings(2, Map.of());
@@ -340,6 +341,7 @@ class LockManagerTest {
     return new LockspaceSettings(4, Map.of("sector", sector));
   }
 
+  @Tag("proof")
   @Test
   void withoutServersItSaysSo() {
     var nobody =

@@ -28,10 +28,12 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The other programs of this package are what docs/java.md shows, and they run. */
+@Tag("proof")
 class JavaPageTest {
   private static final Pattern SHOWN = Pattern.compile("(?s)```java\n(.*?)```");
 

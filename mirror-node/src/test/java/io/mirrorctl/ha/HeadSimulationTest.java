@@ -14,8 +14,8 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @ExtendWith(Silent.class)
 @Tag("safety")
 class HeadSimulationTest {
-  /** With {@code -Pproof}, two in each mode. */
-  private static final int LIVES = Integer.getInteger("heads.lives", Seeds.count(10));
+  /** The proof has one in each mode, and all seeds are two. */
+  private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(40)));
 
   private static LongStream seeds(long first, long end) {
     Long one = Long.getLong("heads.seed");
@@ -39,6 +39,7 @@ class HeadSimulationTest {
   }
 
   @Tag("seeds")
+  @Tag("proof")
   @Test
   void nobodyIsRefusedWhileNothingGoesWrong() {
     run(true, 0, Math.ceilDiv(LIVES, 10));

@@ -10,9 +10,11 @@ import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.HeadRoles;
 import java.time.Duration;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** How long a LUN has no master when that dies, by the clocks of a simulated cluster. */
+@Tag("proof")
 class HeadTakeoverTimeTest {
   private static final int LIVES = 10;
   private static final Duration LONG = Duration.ofMinutes(5);

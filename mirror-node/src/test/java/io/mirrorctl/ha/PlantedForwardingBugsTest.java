@@ -1,6 +1,7 @@
 package io.mirrorctl.ha;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
@@ -16,6 +17,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 @ExtendWith(Silent.class)
 @Tag("safety")
 @Tag("proof")
+@Tag("seeds")
 class PlantedForwardingBugsTest {
   private static final String SCHEDULES = "scsi.CommandsBetweenHeadsTest#";
   private static final String THIRD_NODE =
@@ -126,6 +128,7 @@ class PlantedForwardingBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Sought sought) throws Exception {
+    assumeTrue(sought.bug().isSought());
     assertThat(new PlantedClasses(sought.bug()).failureOf(sought.test()))
         .hasValueSatisfying(failure -> assertThat(failure).contains(sought.shows()));
   }

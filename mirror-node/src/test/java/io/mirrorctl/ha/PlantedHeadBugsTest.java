@@ -2,6 +2,7 @@ package io.mirrorctl.ha;
 
 import static com.google.common.base.Strings.nullToEmpty;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
@@ -19,6 +20,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 @ExtendWith(Silent.class)
 @Tag("safety")
 @Tag("proof")
+@Tag("seeds")
 class PlantedHeadBugsTest {
   /** In so many lives each bug shows; the rarest does in one of twenty. */
   private static final int MOST_LIVES = 100;
@@ -194,6 +196,7 @@ class PlantedHeadBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Sought sought) throws Exception {
+    assumeTrue(sought.bug().isSought());
     BiFunction<String, Long, String> lives = new PlantedClasses(sought.bug()).lives(HeadLife.class);
 
     assertThat(LongStream.range(0, MOST_LIVES))

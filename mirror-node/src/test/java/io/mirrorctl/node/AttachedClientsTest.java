@@ -79,6 +79,7 @@ class AttachedClientsTest {
     attach(a, H1, false).close();
   }
 
+  @Tag("proof")
   @Test
   void aHostGoesOnByAnotherNodeWhenItsNodeHasSurelyEnded() throws Exception {
     try (NbdDevice lost = attach(a, H1, false)) {

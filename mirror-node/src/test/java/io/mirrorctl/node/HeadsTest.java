@@ -251,6 +251,7 @@ class HeadsTest {
         .isInstanceOf(InterruptedIOException.class);
   }
 
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void aHeadThatLeavesItsClusterFailsNoCommand(boolean shutdown) throws Exception {

@@ -71,6 +71,7 @@ class JointHeadsTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aTargetOfTheConfigurationIsServedByAllNodesAndStaysWhenOneDies() throws Exception {
     var wanted =

@@ -60,6 +60,7 @@ class ProxyHeadsTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void theLastArrayIsNotStoppedUnderInitiatorsOfTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {

@@ -13,6 +13,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -44,6 +45,7 @@ class TestClusterTest {
   }
 
   /** All at once, as each of them takes the others a session to notice. */
+  @Tag("proof")
   @Test
   void theOthersGoOnWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {
     try (TestCluster cluster =

@@ -25,6 +25,7 @@ class HeadsOverZooKeeperTest {
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
   private static final ModeSettings DESCRIPTORS = new ModeSettings(true, false);
 
+  @Tag("proof")
   @Test
   void whoDiesInTheMidstOfAChangeLeavesTheOldRecordAndOthersGoOn(@TempDir Path directory)
       throws Exception {

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -120,6 +121,7 @@ class SessionMemoryTest {
   }
 
   /** What they send unasked has a place, too. */
+  @Tag("proof")
   @Test
   void noWriteIsRefusedAsOthersHaveTheMemory() throws Exception {
     byte[] data = new byte[32 * MEBIBYTE];

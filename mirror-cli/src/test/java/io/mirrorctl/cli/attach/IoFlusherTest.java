@@ -8,9 +8,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
+@Tag("proof")
 class IoFlusherTest {
   /** {@code PF_MEMALLOC_NOIO} among the kernel's flags of a task, which {@code /proc} shows. */
   private static final long NO_IO = 0x80000;

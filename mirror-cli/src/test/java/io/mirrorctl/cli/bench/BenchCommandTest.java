@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
 import java.nio.file.Path;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -11,6 +12,7 @@ import tools.jackson.databind.JsonNode;
 class BenchCommandTest {
   @TempDir Path directory;
 
+  @Tag("proof")
   @Test
   void everyLoadIsGivenToBothAndNoFileIsLeft() {
     var run = Cli.run("bench", "--json", "--dir", directory, "--size=16M", "--time=20ms");

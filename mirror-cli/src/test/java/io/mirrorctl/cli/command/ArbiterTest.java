@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.List;
 import org.awaitility.Awaitility;
 import org.awaitility.core.ConditionFactory;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -39,6 +40,7 @@ class ArbiterTest {
     return node.done("nodes", "--json").json();
   }
 
+  @Tag("proof")
   @Test
   void theNodeThatMayStayKeepsTheArrayAndTheOtherReturnsWhenItMay() throws Exception {
     Files.createFile(directory.resolve("may-n1"));

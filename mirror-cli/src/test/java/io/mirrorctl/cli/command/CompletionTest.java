@@ -11,6 +11,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -70,6 +71,7 @@ class CompletionTest {
     assertThat(calls()).startsWith("1 completion-words arrays\n");
   }
 
+  @Tag("proof")
   @Test
   void aDiskIsOneOfThatArray() throws Exception {
     assertThat(complete("remove", "vol0", "/")).containsExactly("/srv/a\\ b.img", "/srv/c.img");
@@ -122,6 +124,7 @@ class CompletionTest {
     assertThat(directory.resolve("calls")).doesNotExist();
   }
 
+  @Tag("proof")
   @Test
   void theWordsAreThoseTheNodeKnows() throws Exception {
     try (NodeRig rig = NodeRig.start(directory)) {

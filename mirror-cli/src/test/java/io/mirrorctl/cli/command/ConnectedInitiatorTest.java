@@ -13,11 +13,13 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.file.Path;
 import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What operators see and do while a real initiator, QEMU's, uses a LUN. */
+@Tag("proof")
 @Timeout(GiveUp.SECONDS)
 class ConnectedInitiatorTest {
   private static final String DISKS = "iqn.2026-01.com.example:disks";

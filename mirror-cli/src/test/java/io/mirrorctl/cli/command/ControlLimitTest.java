@@ -10,6 +10,7 @@ import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -21,6 +22,7 @@ class ControlLimitTest {
 
   @TempDir Path directory;
 
+  @Tag("proof")
   @Test
   void oneMoreIsToldWhyItIsRefusedAndServedLater() throws Exception {
     List<SocketChannel> monitors = new ArrayList<>();

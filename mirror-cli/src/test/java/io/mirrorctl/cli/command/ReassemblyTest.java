@@ -21,6 +21,7 @@ import org.awaitility.Awaitility;
 import org.awaitility.core.ConditionFactory;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -120,6 +121,7 @@ class ReassemblyTest {
     assertThat(read(returns)).isEqualTo(filled((byte) 2));
   }
 
+  @Tag("proof")
   @Test
   void itComesBackWithADiskThatTheOthersHaveTakenBack() throws Exception {
     Path away = cutOffFromTheOnlyDiskInUse();

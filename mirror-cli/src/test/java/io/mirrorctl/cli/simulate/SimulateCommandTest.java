@@ -3,9 +3,11 @@ package io.mirrorctl.cli.simulate;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class SimulateCommandTest {
+  @Tag("proof")
   @Test
   void itTellsWhatHasBeenSimulated() {
     Cli.Run run = Cli.run("simulate", "--seed", 3, "--seeds", 3, "--json");
@@ -16,6 +18,7 @@ class SimulateCommandTest {
     assertThat(run.json().get("finding").isNull()).isTrue();
   }
 
+  @Tag("proof")
   @Test
   void aLifeCanBeFollowed() {
     Cli.Run run = Cli.run("simulate", "--profile", "nodes", "--seed", 1, "--trace");

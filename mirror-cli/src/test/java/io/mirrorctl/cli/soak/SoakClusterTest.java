@@ -7,6 +7,7 @@ import io.mirrorctl.node.daemon.process.ServerProcess;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -14,6 +15,7 @@ class SoakClusterTest {
   @TempDir Path directory;
 
   /** That is what a soak looks for, not trouble of its own. */
+  @Tag("proof")
   @Test
   void aNodeThatDoesNotStartAgainIsAViolation() throws IOException {
     var nameless =

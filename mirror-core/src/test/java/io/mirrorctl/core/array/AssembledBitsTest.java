@@ -37,6 +37,7 @@ import java.util.Optional;
 import java.util.Random;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.UnaryOperator;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Which bits an assembly takes for true. */
@@ -219,6 +220,7 @@ class AssembledBitsTest {
     assertThat(header(reopen(after).get(0), 0).isStale()).isFalse();
   }
 
+  @Tag("proof")
   @Test
   void aBitmapLostIsNotTakenForACleanOneAfterACrashWhileItIsRewritten() throws Exception {
     boolean crashed = true;

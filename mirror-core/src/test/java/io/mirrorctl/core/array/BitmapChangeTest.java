@@ -22,6 +22,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.SplittableRandom;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -97,6 +98,7 @@ class BitmapChangeTest {
   /**
    * One member tells of the old kind and the other of the new one, or their slots are half done.
    */
+  @Tag("proof")
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
   void aCrashAtAnyOperationOfTheStopLeavesOneOfBothKindsAndEveryBit(BitmapKind kind)

@@ -33,6 +33,7 @@ class CrashPointsTest {
     searchAll(BitmapKind.INTERNAL, 2);
   }
 
+  @Tag("proof")
   @ParameterizedTest
   @EnumSource
   void everyPromiseIsKeptWhateverTheBitmap(BitmapKind kind) throws IOException {

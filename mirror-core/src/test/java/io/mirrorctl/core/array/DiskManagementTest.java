@@ -42,6 +42,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -133,6 +134,7 @@ class DiskManagementTest {
 
   // ---- recovery
 
+  @Tag("proof")
   @ParameterizedTest
   @EnumSource
   void recoveryGoesOnWhereItWasAfterAStopAndAfterACrash(BitmapKind kind) throws Exception {

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
@@ -15,6 +16,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** Bugs of the checksums, each put into the product's source, and the test that has to find it. */
 @Tag("proof")
+@Tag("seeds")
 @ExtendWith(Silent.class)
 class PlantedChecksumBugsTest {
   private static final String UNTRUE = "I13: among";
@@ -228,6 +230,7 @@ class PlantedChecksumBugsTest {
   @ParameterizedTest
   @MethodSource({"ofOneNode", "ofSeveralNodes"})
   void itsTestFindsTheBug(Sought sought) throws Exception {
+    assumeTrue(sought.bug().isSought());
     assertThat(new PlantedClasses(sought.bug()).failureOf("core.array." + sought.test()))
         .hasValueSatisfying(failure -> assertThat(failure).contains(sought.complaint()));
   }

@@ -11,12 +11,14 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** A process that has hardly more memory for buffers than its client's request takes. */
 class ScarceMemoryTest {
   private static final int REQUEST = 4 << 20;
 
+  @Tag("proof")
   @Test
   void noDiskIsFailedForWantOfMemory() throws Exception {
     Process process =

@@ -24,6 +24,7 @@ import java.util.List;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -126,6 +127,7 @@ class SharedBadBlocksTest {
   }
 
   /** At each of its requests to a disk; the others go on, or the power goes everywhere. */
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void whereverItsWriterDiesAllReadTheSame(boolean powerGoes) throws Exception {

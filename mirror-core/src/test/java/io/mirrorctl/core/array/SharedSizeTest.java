@@ -20,6 +20,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -205,6 +206,7 @@ class SharedSizeTest {
   }
 
   /** All hosts lose power: what the disks tell has to be enough. */
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void whenAllDieAtAnyOperationTheDisksTellOneOfBothSizesAndEveryBit(boolean grows)

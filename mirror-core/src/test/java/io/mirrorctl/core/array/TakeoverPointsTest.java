@@ -58,6 +58,7 @@ class TakeoverPointsTest {
     killEverywhere(1);
   }
 
+  @Tag("proof")
   @Test
   void everyPromiseIsKeptWhenBothLosePower() throws Exception {
     cutPowerEverywhere(1);

@@ -11,6 +11,7 @@ import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.List;
 import java.util.OptionalLong;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -68,6 +69,7 @@ class LargeBitmapTest {
     assertThat(bitmap.nextNeeded(0)).isEmpty();
   }
 
+  @Tag("proof")
   @Test
   void aBitmapThatIsAllDirtyTakesLessThan48MiBAndNextToNothingWhenItIsCleanAgain()
       throws IOException {

@@ -33,7 +33,7 @@ public record KernelFixture(String name) {
   /** Those that this build reads, of {@link #all}; its test has the tag {@code seeds}. */
   public static List<KernelFixture> some() {
     List<KernelFixture> all = all();
-    return all.subList(0, Math.max(2, Seeds.count(all.size())));
+    return all.subList(0, Math.clamp(Seeds.count(8 * all.size()), 2, all.size()));
   }
 
   /** The contents of facts.json. */

@@ -216,6 +216,7 @@ class CoherentRangesTest {
     return first;
   }
 
+  @Tag("proof")
   @Test
   void aNodeThatKeepsToItsRangesAsksTheServersNothing() throws Exception {
     try (var rig = rig(4)) {

@@ -55,6 +55,7 @@ class DisksOverZooKeeperTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aDiskTakesThePlaceOfOneThatWasRemovedWhileBothNodesWrite() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

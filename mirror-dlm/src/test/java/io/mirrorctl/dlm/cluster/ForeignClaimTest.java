@@ -94,6 +94,7 @@ class ForeignClaimTest {
   }
 
   /** Each host has a clone of the virtual machine's disks, say, instead of the disks. */
+  @Tag("proof")
   @Test
   void aCopyOfAMemberIsNotTakenForTheDiskThatOthersUse() throws Exception {
     try (var rig = rig()) {

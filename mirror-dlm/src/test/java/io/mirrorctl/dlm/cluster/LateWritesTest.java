@@ -70,6 +70,7 @@ class LateWritesTest {
   }
 
   /** R7. */
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void whereTheDataMayDifferIsCopiedAgainWhenTheNodeIsBack(boolean onReader) throws Exception {

@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -34,6 +35,7 @@ class MdClusterBugsTest {
    * A12: a resync, a local command and a message wait for each other, by two locks in opposite
    * order. As mdadm's test 23rdev-lifetime.
    */
+  @Tag("proof")
   @Test
   void a12WhoCopiesAndRemovesADiskWhileAnotherNodeChangesTheMembersDoesNotHang() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
@@ -83,6 +85,7 @@ class MdClusterBugsTest {
   }
 
   /** A17: assembling takes a cluster-wide lock, and nodes are fenced because they wait for it. */
+  @Tag("proof")
   @Test
   void a17NodesThatWaitLongToAssembleAreNotPutOutForIt() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

@@ -16,6 +16,7 @@ import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class PathLooksTest {
@@ -63,6 +64,7 @@ class PathLooksTest {
   }
 
   /** The request that is repeated may be the reason. */
+  @Tag("proof")
   @Test
   void whatFailsWithDisksThatAreAwayForAMomentIsNotRepeatedForEver() {
     PathLooks looks = looks();

@@ -10,6 +10,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -72,6 +73,7 @@ class ShortPathLossTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void whereOneDiskStaysAwayAndAnotherIsBackClientsAreToldToTryAgain() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

@@ -18,6 +18,7 @@ import java.nio.file.Path;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -77,6 +78,7 @@ class SizeOverZooKeeperTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aSizeThatItsNodeDidNotLiveToSetIsTheSameForAllOthers() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

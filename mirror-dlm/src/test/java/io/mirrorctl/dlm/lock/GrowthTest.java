@@ -13,6 +13,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -95,6 +96,7 @@ class GrowthTest {
     assertThat(stores.get(1).watches).isEqualTo(1);
   }
 
+  @Tag("proof")
   @Test
   void aLockTakesAFewKilobytesWithAllThatIsKnownOfIt() {
     RigNode a = rig.member();

@@ -12,7 +12,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** A lockspace that lives for years; {@code -Dmirrorctl.lock.seed=SEED} replays one life. */
-@Tag("proof")
+@Tag("extra")
 class LongLivesTest {
   @Test
   void thousandsOfNodesAndLocksLeaveNothingBehind() {

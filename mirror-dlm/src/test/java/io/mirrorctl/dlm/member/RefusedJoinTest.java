@@ -18,6 +18,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -89,6 +90,7 @@ class RefusedJoinTest {
     assertThat(refused.text()).contains("znode /ours/cluster exists and is not ours");
   }
 
+  @Tag("proof")
   @Test
   void serversThatAreAwayForAllOfTheTimeAreNamedWithTheirReason() {
     server.close();

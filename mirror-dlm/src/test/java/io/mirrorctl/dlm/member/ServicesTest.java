@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.UnaryOperator;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Each service changes something that shows. */
@@ -569,6 +570,7 @@ class ServicesTest {
     assertThat(one.ioRuns() && two.ioRuns()).isTrue();
   }
 
+  @Tag("proof")
   @Test
   void sixteenNodesGoThroughARegroupTogether() {
     List<SimulatedMember> all = new ArrayList<>();

@@ -64,6 +64,7 @@ class ChannelOnStoreTest {
     return world;
   }
 
+  @Tag("proof")
   @Test
   void aFailingStoreDelaysOrEndsANodeAndTheOthersAgree() {
     for (long seed : ChannelFaultsTest.seeds(4)) {

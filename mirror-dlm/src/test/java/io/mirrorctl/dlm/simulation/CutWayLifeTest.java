@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -103,6 +104,7 @@ class CutWayLifeTest {
     allServeWhenTheWaysAreBack();
   }
 
+  @Tag("proof")
   @Test
   void noNodeGivesUpWhileTheServerIsAwayForAll() {
     List<ClusterArray> arrays =

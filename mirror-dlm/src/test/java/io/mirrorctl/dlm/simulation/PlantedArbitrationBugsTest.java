@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.dlm.member.MemberLife;
@@ -18,6 +19,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives in which nodes lose each other find what breaks the arbitration. */
 @Tag("proof")
+@Tag("seeds")
 @ExtendWith(Silent.class)
 class PlantedArbitrationBugsTest {
   private static final int SEEDS = 200;
@@ -53,6 +55,7 @@ class PlantedArbitrationBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
+    assumeTrue(bug.isSought());
     BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
 
     Optional<String> found =

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.PlantedBug.Finding;
@@ -64,11 +65,13 @@ class PlantedBugsTest {
     }
   }
 
+  @Tag("seeds")
   @Test
   void theSimulationFindsAllThatItHasFound() throws Exception {
     Scoreboard scoreboard = Scoreboard.read();
     List<PlantedBug> missed =
         PlantedBugs.ALL.parallelStream()
+            .filter(bug -> Seeds.has(bug.name()))
             .filter(
                 bug -> scoreboard.life(bug).filter(last -> !isFoundAgain(bug, last)).isPresent())
             .toList();

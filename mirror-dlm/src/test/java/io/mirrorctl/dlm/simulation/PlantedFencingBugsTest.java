@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.dlm.member.MemberLife;
@@ -18,6 +19,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives of the membership alone find what lets a death count that no agent has confirmed. */
 @Tag("proof")
+@Tag("seeds")
 @ExtendWith(Silent.class)
 class PlantedFencingBugsTest {
   private static final int SEEDS = 600;
@@ -73,6 +75,7 @@ class PlantedFencingBugsTest {
   @ParameterizedTest
   @MethodSource("bugsOfOutages")
   void isFoundInAnOutage(PlantedBug bug) throws Exception {
+    assumeTrue(bug.isSought());
     BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
 
     Optional<String> found =
@@ -89,6 +92,7 @@ class PlantedFencingBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
+    assumeTrue(bug.isSought());
     BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
 
     Optional<String> found =

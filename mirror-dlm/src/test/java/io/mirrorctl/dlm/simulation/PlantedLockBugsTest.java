@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.dlm.lock.LockLife;
 import io.mirrorctl.planted.PlantedBug;
@@ -17,6 +18,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives of a lockspace find what is wrong with locks that stay with their node. */
 @Tag("proof")
+@Tag("seeds")
 class PlantedLockBugsTest {
   private static final int SEEDS = 2000;
 
@@ -108,6 +110,7 @@ class PlantedLockBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Planted planted) throws Exception {
+    assumeTrue(planted.bug().isSought());
     BiFunction<String, Long, String> lives =
         new PlantedClasses(planted.bug()).lives(LockLife.class);
     LongPredicate finds =

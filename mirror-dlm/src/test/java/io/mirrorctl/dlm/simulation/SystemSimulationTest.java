@@ -49,6 +49,7 @@ class SystemSimulationTest {
   }
 
   @Tag("seeds")
+  @Tag("proof")
   @Test
   void aSeedHasTheSameLifeWhateverRunsBeforeAndBesideIt() {
     int last = Seeds.count(40) - 1;

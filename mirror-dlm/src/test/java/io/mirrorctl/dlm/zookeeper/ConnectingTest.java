@@ -29,6 +29,7 @@ import org.apache.zookeeper.data.ACL;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.io.TempDir;
@@ -258,6 +259,7 @@ class ConnectingTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aServerThatLetsOnlyUsersInSaysSo(@TempDir Path data) throws Exception {
     try (var strict =

@@ -20,6 +20,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -51,6 +52,7 @@ class EmbeddedZooKeeperTest {
     return new Op.Create(path, Bytes.utf8("kept"), Op.Life.PERSISTENT);
   }
 
+  @Tag("proof")
   @Test
   void whatWasAnsweredIsThereAfterTheProcessWasKilled() throws Exception {
     try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {
@@ -82,6 +84,7 @@ class EmbeddedZooKeeperTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void aDirectoryIsUsedByOneProcessAtATime() throws Exception {
     try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {

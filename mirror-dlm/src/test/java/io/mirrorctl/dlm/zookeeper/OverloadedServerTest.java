@@ -24,6 +24,7 @@ import org.apache.zookeeper.server.RequestThrottler;
 import org.apache.zookeeper.server.ZooKeeperServer;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -66,6 +67,7 @@ class OverloadedServerTest {
     return store.commit(List.of(new Op.Create(path, Bytes.EMPTY, Op.Life.PERSISTENT)));
   }
 
+  @Tag("proof")
   @Test
   void readsAreAskedAgain() {
     assertThat(answered(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);

@@ -13,10 +13,12 @@ import java.util.concurrent.TimeUnit;
 import javax.security.auth.login.Configuration;
 import org.apache.zookeeper.data.ACL;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Logins by SASL, with DIGEST-MD5. */
+@Tag("proof")
 class SaslTest {
   private static final String JAAS = "java.security.auth.login.config";
 

@@ -124,6 +124,7 @@ class NamesForYearsTest {
         : Optional.empty();
   }
 
+  @Tag("proof")
   @Test
   void aNumberNeverGoesToAnotherWhileItsNodeMayNeedIt() {
     for (long seed = 0; seed < 50; seed++) {

@@ -75,6 +75,7 @@ class HeadOperationsTest extends SeveralNodes {
     }
   }
 
+  @Tag("proof")
   @Test
   void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
     try (var here = new JointNode(server, 1)) {
@@ -98,6 +99,7 @@ class HeadOperationsTest extends SeveralNodes {
     return asked.joint.status(Map.of()).luns().stream().map(HeadsStatus.Lun::preferred).toList();
   }
 
+  @Tag("proof")
   @Test
   void aLunPrefersWhomItIsToldAndNobodyWhoIsForgotten() throws Exception {
     try (var there = new JointNode(server, 2)) {

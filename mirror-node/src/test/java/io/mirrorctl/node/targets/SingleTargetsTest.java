@@ -100,6 +100,7 @@ class SingleTargetsTest extends SeveralNodes {
     }
   }
 
+  @Tag("proof")
   @Test
   void aRecordThatWasBroughtBackCountsAlsoIfAnOperatorHasGivenItUp() throws Exception {
     try (var node = head(2)) {

@@ -26,6 +26,7 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -145,6 +146,7 @@ class InterlinkTest {
   }
 
   /** Each writer that it holds would keep the other head from hearing anything for a while. */
+  @Tag("proof")
   @Test
   void aDiskThatHoldsEachWriterHoldsOnlyOneReader() {
     keepConnected();

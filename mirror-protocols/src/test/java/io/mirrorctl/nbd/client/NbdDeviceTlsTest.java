@@ -25,6 +25,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -123,6 +124,7 @@ class NbdDeviceTlsTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void qemuNbdIsSpokenToWithAClientCertificate() throws Exception {
     server =

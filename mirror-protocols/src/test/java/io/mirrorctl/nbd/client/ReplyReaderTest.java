@@ -516,6 +516,7 @@ class ReplyReaderTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void everyDamagedStreamMeansTheSameToTheModel() {
     int broken = 0;

@@ -23,6 +23,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -317,6 +318,7 @@ class ChecksumCommandsTest {
     assertThat(ended(2, Cli.run(words)).err()).contains(why);
   }
 
+  @Tag("proof")
   @Test
   void otherNodesSeeChecksumsBeingMadeAndKeepThemFromMoving() throws Exception {
     ended(0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));

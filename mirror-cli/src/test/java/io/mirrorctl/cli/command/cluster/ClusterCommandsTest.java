@@ -34,6 +34,7 @@ import org.awaitility.Awaitility;
 import org.awaitility.core.ConditionFactory;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -209,6 +210,7 @@ class ClusterCommandsTest {
     assertThat(Cli.run("help").out()).contains("nodes  ").doesNotContain("members  ");
   }
 
+  @Tag("proof")
   @Test
   void anEjectedNodeTellsItsClientsAndComesBackAsANewIncarnation() throws Exception {
     assembleOnBoth();
@@ -249,6 +251,7 @@ class ClusterCommandsTest {
     soon().until(() -> two.run("status").out().contains("path-lost"));
   }
 
+  @Tag("proof")
   @Test
   void anArrayComesBackWithTheDiskThatItLostWithItsNode() throws IOException {
     Path away = directory.resolve("away");

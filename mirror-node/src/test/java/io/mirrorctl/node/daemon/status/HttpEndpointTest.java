@@ -26,6 +26,7 @@ import java.util.Optional;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -291,6 +292,7 @@ class HttpEndpointTest {
     }
   }
 
+  @Tag("proof")
   @Test
   void whoDoesNotFinishItsRequestIsCutOff() throws Exception {
     try (Socket slow = connect()) {
