@@ -223,8 +223,9 @@ final class LibiscsiSession implements AutoCloseable {
   }
 
   private IOException lost(String how) {
+    var lost = new IOException(how, new IOException("libiscsi: " + error()));
     close();
-    return new IOException(how);
+    return lost;
   }
 
   /** Drops the connection without a logout, as a host that loses it. */

@@ -14,7 +14,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>So the lease ends {@link #LENGTH} after the sending of the last ping, or of the last request
  * for data, that the initiator has answered. Pings go out each second while commands come, and when
- * something waits for the lease; an idle connection is left alone.
+ * something waits for the lease; an idle connection is left alone. A ping waits while data is on
+ * its way: libiscsi before 1.20 drops a connection on which it has to answer one between data.
  *
  * <p>Threading: safe from any thread; {@link #isValid} takes no lock.
  */
@@ -83,7 +84,7 @@ final class ConnectionLease {
     }
   }
 
-  /** Whether a ping is to be sent now; {@link #sending} follows if so. */
+  /** Whether a ping is to be sent now; {@link #sending} or {@link #putOff} follows if so. */
   synchronized boolean wantsPing() {
     boolean due = wanted != null || (busy && !isYoung(sent, PERIOD));
     boolean underWay = unsent || (unanswered && isYoung(sent, LENGTH));
@@ -102,6 +103,12 @@ final class ConnectionLease {
     unanswered = true;
     tag = tag + 1 & Integer.MAX_VALUE;
     return tag;
+  }
+
+  /** The ping does not leave, and stays due. */
+  synchronized void putOff() {
+    unsent = false;
+    busy = true;
   }
 
   /** The initiator has answered a ping; whether that has made it valid. */

@@ -79,6 +79,11 @@ final class DataOut {
     return true;
   }
 
+  /** Whether the last message of the present sequence has come. */
+  boolean isOver() {
+    return over;
+  }
+
   /** How many sequences were asked for. */
   int asked() {
     return asked;

@@ -128,7 +128,14 @@ final class IscsiSession
             peer + " " + agreed.initiator().name(),
             transport,
             this,
-            new PduBatch(agreed, status, window, lease, this::leaves, AlignedBuffers.shared()),
+            new PduBatch(
+                agreed,
+                status,
+                window,
+                lease,
+                this::dataArrives,
+                this::leaves,
+                AlignedBuffers.shared()),
             server.terms(),
             this::over);
     this.looked = server.env().ticker().read();
@@ -236,6 +243,10 @@ final class IscsiSession
     if (lease.wantsPing()) {
       tell(new Message.Ping(lastLun));
     }
+  }
+
+  private boolean dataArrives() {
+    return tasks.all().stream().anyMatch(IscsiTask::isArriving);
   }
 
   /** Ends a command without an answer that was not handed on yet. */

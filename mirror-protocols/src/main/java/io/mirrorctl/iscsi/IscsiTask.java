@@ -71,6 +71,9 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /** Volatile, as it may be another thread that asks for data than the one that reads it. */
   private volatile @Nullable DataOut dataOut;
 
+  /** When the present sequence of {@link #dataOut} began, by the ticker. */
+  private volatile long sequenceBegan;
+
   /** With an initiator that owes data. */
   private volatile @Nullable Patience patience;
 
@@ -219,7 +222,16 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   void expect(DataOut sequences) {
+    sequenceBegan = ticker.read();
     dataOut = sequences;
+  }
+
+  /** Whether the initiator is sending a sequence of its data, for less than a lease so far. */
+  boolean isArriving() {
+    DataOut sequences = dataOut;
+    return sequences != null
+        && !sequences.isOver()
+        && ticker.read() - sequenceBegan < ConnectionLease.LENGTH.toNanos();
   }
 
   /** From now on the initiator is to send data, or (null) need not. */
@@ -239,7 +251,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     int length = Math.min(most, wanted - received);
     long from = moved + received;
     Ready ready = new Ready(this, sequences.ask(from, length), from, length);
-    dataOut = sequences;
+    expect(sequences);
     return ready;
   }
 

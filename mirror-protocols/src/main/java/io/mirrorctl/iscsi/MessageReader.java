@@ -212,14 +212,15 @@ final class MessageReader {
     if (length > 0 || follows) {
       makeRoomAtOnce(task, follows ? agreed.firstBurst() : length);
     }
-    takeData(task);
-    if (follows) {
-      int most = (int) Math.min(agreed.firstBurst(), task.expected());
-      task.expect(DataOut.unasked(length, Math.max(length, most)));
-      task.owes(session.patience(most));
-      return null;
+    if (!follows) {
+      takeData(task);
+      return proceed(task);
     }
-    return proceed(task);
+    int most = (int) Math.min(agreed.firstBurst(), task.expected());
+    task.expect(DataOut.unasked(length, Math.max(length, most))); // no ping from here on
+    takeData(task);
+    task.owes(session.patience(most));
+    return null;
   }
 
   private Rejection refuse(int reason) throws IOException {

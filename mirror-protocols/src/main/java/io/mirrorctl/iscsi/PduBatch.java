@@ -8,6 +8,7 @@ import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.ScsiResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
@@ -27,6 +28,7 @@ final class PduBatch implements Outbox.Packing<Message> {
   private final Agreed agreed;
   private final CommandWindow window;
   private final ConnectionLease lease;
+  private final BooleanSupplier dataArrives;
   private final Consumer<IscsiTask> leaving;
   private final Gathered out;
 
@@ -50,6 +52,7 @@ final class PduBatch implements Outbox.Packing<Message> {
 
   /**
    * @param status number of the next one
+   * @param dataArrives asked here, where the order of a ping and a request for data is settled
    * @param leaving hears of each command that has ended, before its answer is put together
    */
   PduBatch(
@@ -57,12 +60,14 @@ final class PduBatch implements Outbox.Packing<Message> {
       int status,
       CommandWindow window,
       ConnectionLease lease,
+      BooleanSupplier dataArrives,
       Consumer<IscsiTask> leaving,
       AlignedBuffers memory) {
     this.agreed = agreed;
     this.status = status;
     this.window = window;
     this.lease = lease;
+    this.dataArrives = dataArrives;
     this.leaving = leaving;
     this.out = new Gathered(memory);
     this.staging = out.staging();
@@ -110,6 +115,7 @@ final class PduBatch implements Outbox.Packing<Message> {
       case Message.Last last -> add(last.message());
       case Message.Ready ready -> ready(ready);
       case Message.Part part -> data(part.task(), false);
+      case Message.Ping _ when dataArrives.getAsBoolean() -> lease.putOff();
       case Message.Ping ping -> {
         int at = begin(Pdu.NOP_IN, Pdu.FINAL, Pdu.NO_TAG, false);
         staging.putLong(at + Pdu.LUN, ping.lun()).putInt(at + Pdu.TRANSFER_TAG, lease.sending());

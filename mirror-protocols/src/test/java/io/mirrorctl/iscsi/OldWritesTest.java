@@ -187,6 +187,26 @@ class OldWritesTest {
     }
   }
 
+  /** libiscsi 1.19 would drop its connection. */
+  @Test
+  void aPingWaitsForDataThatIsOnItsWayButNoLongerThanALease() throws Exception {
+    try (RawInitiator host = RawInitiator.login(portal.address(), 1)) {
+      clock.forward(Duration.ofSeconds(6));
+      host.send(host.write(0, 1, new byte[0]));
+      assertThat(receiveNoPing(host).opcode()).isEqualTo(Pdu.READY);
+      Sent unproven = host.write(1, 1, filled(2));
+      host.send(unproven);
+      Sent later = host.command("00 00000000 00");
+      host.send(later);
+      assertThat(host.receive().tag()).as("no ping before this answer").isEqualTo(later.tag());
+
+      clock.forward(ConnectionLease.LENGTH);
+
+      assertThat(host.answer().tag()).as("after a ping").isEqualTo(unproven.tag());
+      assertThat(disk.peek(SECTOR, SECTOR)).containsOnly(2);
+    }
+  }
+
   private static Received receiveNoPing(RawInitiator firmware) throws IOException {
     Received received = firmware.receive();
     while (received.opcode() == Pdu.NOP_IN) {
