@@ -490,6 +490,7 @@
       <properties>
         <test.groups>(proof | seeds) &amp; !extra &amp; !nightly</test.groups>
         <test.part>8</test.part>
+        <test.forks>7</test.forks>
       </properties>
     </profile>
     <profile>

@@ -97,6 +97,7 @@ class ConflictingCommandsIT {
     cluster.close();
   }
 
+  @Tag("extra")
   @Test
   void oneWinsAndTheOtherGetsAClearAnswer() throws Exception {
     rounds(30);

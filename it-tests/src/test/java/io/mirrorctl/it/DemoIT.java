@@ -52,7 +52,7 @@ class DemoIT {
     return text.replaceAll("\\s+", " ");
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void theDemoHoldsAndLeavesNothingBehind() {
     var run = demo("--size", "24M").run();

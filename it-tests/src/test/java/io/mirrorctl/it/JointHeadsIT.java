@@ -163,6 +163,7 @@ class JointHeadsIT {
     assertThat(found).isEqualTo(data);
   }
 
+  @Tag("extra")
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.ACTIVE_ACTIVE))) {

@@ -141,6 +141,7 @@ class LeftBehindIT {
     assertEqualAndClean(files);
   }
 
+  @Tag("extra")
   @Test
   void aMemberIsTakenBackWithBitsInSeveralSlots() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);

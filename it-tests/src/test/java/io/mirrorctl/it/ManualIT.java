@@ -232,6 +232,7 @@ class ManualIT {
         .containsPattern("n1 .* up");
   }
 
+  @Tag("extra")
   @Test
   void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
     HostNeeds.requireRoot();

@@ -107,6 +107,7 @@ class NbdWritersTest {
     }
   }
 
+  @Tag("proof")
   @ParameterizedTest
   @EnumSource
   void anArrayBecomesALunOnceNobodyWritesOnAnotherNode(Served served) throws Exception {

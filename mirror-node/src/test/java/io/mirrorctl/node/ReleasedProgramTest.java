@@ -17,6 +17,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import javax.tools.ToolProvider;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -38,6 +39,7 @@ class ReleasedProgramTest {
     throw new AssertionError("no method " + method);
   }
 
+  @Tag("proof")
   @ParameterizedTest
   @ValueSource(strings = {"Embedder", "Engine"})
   void itsSourceIsAccepted(String program) throws Exception {

@@ -11,6 +11,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -71,6 +72,7 @@ class AdviceTest {
     done("add", "m", small, "--wait");
   }
 
+  @Tag("proof")
   @Test
   void aBitmapThatHasTooManyChunksGetsLargerOnes() throws IOException {
     List<Path> disks = rig.mirror();

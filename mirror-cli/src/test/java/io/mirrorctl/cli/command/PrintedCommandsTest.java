@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import java.io.IOException;
 import java.util.List;
 import java.util.function.Function;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -30,6 +31,7 @@ class PrintedCommandsTest {
     return texts.stream().mapToLong(text -> PrintedCommand.in(text).size()).sum();
   }
 
+  @Tag("proof")
   @Test
   void whatTheProgramPrintsCanBeTyped() throws IOException {
     List<PrintedText> texts = PrintedText.ofSources();

@@ -27,7 +27,7 @@ class CrashPointsTest {
     System.out.printf("bitmap %s, up to %d operations: %s%n", kind, operations, search.figures());
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void everyPromiseIsKeptAfterAPowerCutAtAnyPointOfTwoOperations() throws IOException {
     searchAll(BitmapKind.INTERNAL, 2);

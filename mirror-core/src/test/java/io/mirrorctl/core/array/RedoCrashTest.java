@@ -180,7 +180,7 @@ class RedoCrashTest {
         .hasMessageContaining(complaint);
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void dataThatIsNotKeptBeforeItIsInPlaceIsFound() {
     assertFound(

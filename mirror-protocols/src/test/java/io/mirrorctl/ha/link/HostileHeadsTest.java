@@ -94,6 +94,7 @@ class HostileHeadsTest {
   }
 
   /** What all heads of one release say alike, and those of others may not. */
+  @Tag("proof")
   @ParameterizedTest
   @CsvSource({
     "interlink, 2, 1",

@@ -40,7 +40,7 @@ class InterlinkFlapsTest {
 
   @TempDir Path dir;
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void nothingIsLeftOfTenLinks() throws Exception {
     flap(10);
