@@ -91,6 +91,12 @@ class StartedRequestsTest {
     }
   }
 
+  /** A write lets the stop go on before its client hears of it. */
+  private void assertAllDone() throws InterruptedException {
+    assertDone(1);
+    assertThat(outcomes).allMatch(Transfer.Outcome.DONE::equals);
+  }
+
   @Test
   void disksThatCanBeginNothingGetNoThreadsWithoutEnd() throws Exception {
     List<SimDisk> plain = ArrayRig.newDisks(2);
@@ -240,10 +246,10 @@ class StartedRequestsTest {
       batch.submit();
     }
     stopped.get();
-    assertThat(outcomes).allMatch(Transfer.Outcome.DONE::equals).isNotEmpty();
     SimDisk first = disks.get(0).reopen();
     assertThat(first.peek(dataStart(first) + FRESH, BLOCK)).isEqualTo(bytes(5, BLOCK));
     assertEqualData(first, disks.get(1).reopen());
+    assertAllDone();
   }
 
   /** It may have sent the write again by another connection. */
@@ -343,7 +349,7 @@ class StartedRequestsTest {
     assertThat(stopped.isDone()).isFalse();
     batch.submit();
     stopped.get();
-    assertThat(outcomes).allMatch(Transfer.Outcome.DONE::equals).isNotEmpty();
+    assertAllDone();
     assertEqualData(disks.get(0).reopen(), disks.get(1).reopen());
   }
 
