@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.ha.CommandProxy;
@@ -48,7 +48,7 @@ class ProxiedOldWritesTest {
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
   private final Queued queued = new Queued(disk);
-  private final LunState state = TestPortal.newState(Env.system());
+  private final LunState state = TestPortal.newState(SteadyTime.env());
   private TestHead master;
   private TestHead slave;
   private TestPortal portal;
@@ -65,8 +65,8 @@ class ProxiedOldWritesTest {
     certificates.sign("n2", "ec", "DNS:n2");
     var atMaster = new ScsiTarget(TestPortal.TARGET, 1);
     var atSlave = new ScsiTarget(TestPortal.TARGET, 2);
-    var toSlave = new CommandProxy(_ -> Optional.of(atMaster), Env.system());
-    var toMaster = new CommandProxy(_ -> Optional.of(atSlave), Env.system());
+    var toSlave = new CommandProxy(_ -> Optional.of(atMaster), SteadyTime.env());
+    var toMaster = new CommandProxy(_ -> Optional.of(atSlave), SteadyTime.env());
     atMaster.map(0, unit(queued, 1, toSlave));
     atSlave.map(0, unit(new SimDisk("nothing", 1 << 20), 2, toMaster));
     master = new TestHead(1, certificates, toSlave);
@@ -85,7 +85,7 @@ class ProxiedOldWritesTest {
             return proxy;
           }
         };
-    return new LogicalUnit(device, TestPortal.SHAPE, state, heads, Env.system());
+    return new LogicalUnit(device, TestPortal.SHAPE, state, heads, SteadyTime.env());
   }
 
   @AfterEach

@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.link.TestHead;
@@ -77,8 +77,8 @@ class ProxiedCommandsTest {
     nothing.away = IoFailure.GONE;
     master = new ScsiTarget("iqn.2026-01.test:disks", 1);
     slave = new ScsiTarget("iqn.2026-01.test:disks", 2);
-    toSlave = new CommandProxy(_ -> Optional.of(master), Env.system());
-    var toMaster = new CommandProxy(_ -> Optional.of(slave), Env.system());
+    toSlave = new CommandProxy(_ -> Optional.of(master), SteadyTime.env());
+    var toMaster = new CommandProxy(_ -> Optional.of(slave), SteadyTime.env());
     master.map(0, unit(disk, 1, toSlave));
     slave.map(0, unit(nothing, 2, toMaster));
     first = new TestHead(1, certificates, toSlave);
@@ -100,7 +100,7 @@ class ProxiedCommandsTest {
             return proxy;
           }
         };
-    return new LogicalUnit(disk, Initiator.shape(BLOCK), state, heads, Env.system());
+    return new LogicalUnit(disk, Initiator.shape(BLOCK), state, heads, SteadyTime.env());
   }
 
   @AfterEach
@@ -227,7 +227,7 @@ class ProxiedCommandsTest {
 
     @Override
     public synchronized long countsFor() {
-      long now = System.nanoTime();
+      long now = SteadyTime.env().ticker().read(); // the time of the link
       if (asked == null) {
         asked = now;
       }
