@@ -120,7 +120,7 @@ class ManualIT {
   @Test
   void oneDiskBecomesAMountedMirror() throws IOException {
     HostNeeds.requireRoot();
-    HostNeeds.requirePrograms("jq", "mkfs.ext4", "resize2fs");
+    HostNeeds.requirePrograms("jq", "mkfs.ext4", "e2fsck", "resize2fs");
     String test = Manual.block("reference.md", "status --test");
 
     String printed =
@@ -206,7 +206,7 @@ class ManualIT {
 
   @Test
   void aGuestGetsTheDiskOfATarget() throws IOException {
-    HostNeeds.requirePrograms("qemu-system-x86_64");
+    HostNeeds.requirePrograms("qemu-system-x86_64", "iscsi-inq");
     String iqn = "iqn.2026-01.com.example:";
 
     String printed =

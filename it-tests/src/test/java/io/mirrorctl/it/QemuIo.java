@@ -34,13 +34,14 @@ final class QemuIo implements AutoCloseable {
 
   /** Opens an export as a guest's disk without a cache on this host. */
   static QemuIo open(String uri) {
+    HostNeeds.requirePrograms("stdbuf", "qemu-io");
     try {
       return new QemuIo(
           new ProcessBuilder("stdbuf", "-oL", "qemu-io", "-f", "raw", "-t", "none", uri)
               .redirectErrorStream(true)
               .start());
     } catch (IOException e) {
-      throw HostNeeds.unmet("cannot start qemu-io of Debian's qemu-utils: " + e.getMessage());
+      throw new UncheckedIOException(e);
     }
   }
 
