@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.node.daemon.process.OwnJava;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -11,6 +12,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -28,6 +30,11 @@ class LauncherIT {
   private Path script;
   private Path programs;
   private Path jvms;
+
+  @BeforeAll
+  static void mayMount() {
+    HostNeeds.requireRoot();
+  }
 
   @BeforeEach
   void makeACheckout() throws IOException {

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapArea;
@@ -110,6 +111,7 @@ class MdadmReadsOurFormatIT {
 
   @Test
   void aMemberWithAnInternalBitmapAndBadBlocks() {
+    HostNeeds.requireRoot(); // mdadm lists bad blocks to nobody else
     MemberLayout layout = layout(64 * MIB_SECTORS, BitmapKind.INTERNAL, 0, 65536);
     Superblock s = superblock(layout).with(Feature.BAD_BLOCKS).build();
     var bad = List.of(new SectorRange(3000, 3008), new SectorRange(4096, 5000));
