@@ -447,7 +447,8 @@
     <profile>
       <!-- mvn package -Prelease: what else is published. mvn package javadoc:aggregate-no-fork -DskipTests -Prelease
            writes the Javadoc of all modules, with links between them. To publish to a directory: mvn deploy -Prelease
-           -DskipTests -Dmaven.install.skip -DaltDeploymentRepository=here::file:///srv/maven -->
+           -DskipTests -Dmaven.install.skip -DaltDeploymentRepository=here::file:///srv/maven
+           Both skip the tests, as .ci/run has run them. -->
       <id>release</id>
       <build>
         <plugins>

@@ -11,7 +11,6 @@
   <description>The mirror engine: on-disk format, member I/O, write-intent bitmap, array, resync</description>
 
   <properties>
-    <test.forks>3</test.forks>
     <!-- these compute, while those of other modules wait for sessions, leases and processes -->
     <test.forks>4</test.forks>
   </properties>

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.ShellWord;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -239,7 +240,7 @@ class ManualIT {
     String node = "mirrorctl node --cluster lab --assemble vol=a,b";
     String withoutIt =
         Mounts.shellApart("mount -t tmpfs none only1 && exec \"$@\"").stream()
-            .map(word -> "'" + word.replace("'", "'\\''") + "'")
+            .map(ShellWord::of)
             .collect(joining(" "));
 
     String printed =

@@ -56,7 +56,7 @@ public record PlantedBug(String name, String what, List<Patch> patches, Optional
     return new PlantedBug(name, what, patches, Optional.of(reason));
   }
 
-  /** Whether this build looks for it. Fails in every build if the source has no place for it. */
+  /** Whether this build looks for it. Either way, fails if the source has no place for it. */
   public boolean isSought() throws IOException {
     for (String file : files()) {
       String _ = source(file);
