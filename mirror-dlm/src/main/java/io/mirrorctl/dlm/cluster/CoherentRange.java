@@ -41,8 +41,11 @@ import java.util.function.Function;
  * <p>Threading: any thread but the loop's.
  */
 final class CoherentRange {
-  /** A range is handed over in the time of so many requests that another node carries out. */
-  private static final int MOST_VISITS = 64;
+  /** Handing a range over costs as much as carrying out so many small requests for another node. */
+  private static final int MOST_POINTS = 64;
+
+  /** Sending so many bytes to another node costs as much as one more request. */
+  private static final int BYTES_PER_POINT = 16 << 10;
 
   private final ReentrantLock guard = new ReentrantLock();
   private final Condition changed = guard.newCondition();
@@ -65,10 +68,8 @@ final class CoherentRange {
 
   private int inside;
 
-  /**
-   * Requests for another node since this one had the range, less those of this one; not below 0.
-   */
-  private int visits;
+  /** Of requests for another node since this one had the range, less its own; not below 0. */
+  private long points;
 
   /** Whether the next request here takes the range, rather than another node carries it out. */
   private boolean takesNext;
@@ -98,14 +99,15 @@ final class CoherentRange {
    * Waits until this node may be in the range.
    *
    * @param mode PR or PW
+   * @param bytes the length of the request
    */
-  void enter(LockMode mode) throws DeviceException, InterruptedIOException {
+  void enter(LockMode mode, long bytes) throws DeviceException, InterruptedIOException {
     checkArgument(mode == LockMode.PR || mode == LockMode.PW, "%s is no mode of a request", mode);
     guard.lock();
     try {
       checkNotEnded();
       if (isOpenFor(mode)) {
-        admitOne();
+        admitOne(bytes);
         return;
       }
       var waiter = new Waiter(mode);
@@ -118,22 +120,26 @@ final class CoherentRange {
   }
 
   /** The same if nothing has to be waited for; {@link #exit} follows if it returns true. */
-  boolean tryEnter(LockMode mode) {
+  boolean tryEnter(LockMode mode, long bytes) {
     guard.lock();
     try {
       if (ended.isPresent() || !isOpenFor(mode)) {
         return false;
       }
-      admitOne();
+      admitOne(bytes);
       return true;
     } finally {
       guard.unlock();
     }
   }
 
-  private void admitOne() {
+  private void admitOne(long bytes) {
     inside++;
-    visits = Math.max(0, visits - 1);
+    points = Math.max(0, points - pointsOf(bytes));
+  }
+
+  private static long pointsOf(long bytes) {
+    return 1 + bytes / BYTES_PER_POINT;
   }
 
   /** See {@link SharedRanges#areElsewhere}. */
@@ -151,14 +157,14 @@ final class CoherentRange {
   }
 
   /** See {@link SharedRanges#visit}. */
-  Visit visit(LockMode mode) {
+  Visit visit(LockMode mode, long bytes) {
     guard.lock();
     try {
       if (ended.isPresent() || !isOpenFor(mode)) {
         return Visit.REFUSED;
       }
-      visits += 2; // one of them goes when it is let in
-      return visits > MOST_VISITS ? Visit.LAST : Visit.SERVED;
+      points += 2 * pointsOf(bytes); // half of them go when it is let in
+      return points > MOST_POINTS ? Visit.LAST : Visit.SERVED;
     } finally {
       guard.unlock();
     }
@@ -318,7 +324,7 @@ final class CoherentRange {
       }
       requested = Optional.empty();
       held = mode;
-      visits = 0;
+      points = 0;
       takesNext = false;
       half = mode != LockMode.NL && unfinished.getAsBoolean();
       asked = asked.filter(wanted -> !held.isCompatibleWith(wanted));

@@ -90,7 +90,7 @@ final class CoherentRanges implements SharedRanges {
     boolean stays = false;
     try {
       for (; next <= last; next++) {
-        range(next).enter(mode);
+        range(next).enter(mode, length);
       }
       request.run();
     } catch (UnfinishedWriteException e) {
@@ -114,7 +114,7 @@ final class CoherentRanges implements SharedRanges {
     long first = offset / rangeBytes;
     long end = (offset + length - 1) / rangeBytes + 1;
     long next = first;
-    while (insideArray && next < end && isEntered(next, mode)) {
+    while (insideArray && next < end && isEntered(next, mode, length)) {
       next++;
     }
     if (insideArray && next == end) {
@@ -124,9 +124,9 @@ final class CoherentRanges implements SharedRanges {
     return Optional.empty();
   }
 
-  private boolean isEntered(long number, LockMode mode) {
+  private boolean isEntered(long number, LockMode mode, long length) {
     CoherentRange range = ranges.get(number);
-    return range != null && range.tryEnter(mode);
+    return range != null && range.tryEnter(mode, length);
   }
 
   private void exit(long first, long end) {
@@ -147,7 +147,7 @@ final class CoherentRanges implements SharedRanges {
     LockMode mode = writes ? LockMode.PW : LockMode.PR;
     return numbers(offset, length)
         .mapToObj(ranges::get)
-        .map(range -> range == null ? Visit.REFUSED : range.visit(mode))
+        .map(range -> range == null ? Visit.REFUSED : range.visit(mode, length))
         .reduce((one, other) -> one == Visit.SERVED || other == Visit.REFUSED ? other : one)
         .orElse(Visit.REFUSED);
   }

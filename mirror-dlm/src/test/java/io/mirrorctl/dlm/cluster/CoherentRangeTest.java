@@ -28,9 +28,13 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** The order of things that a real lock manager shows only now and then. */
 class CoherentRangeTest {
+  private static final int SMALL = 4096;
+
   /** What was asked of the lock manager and is not answered yet. */
   private record Asked(
       LockMode mode, BlockingCallback owner, CompletableFuture<LockOutcome> answer) {
@@ -110,7 +114,7 @@ class CoherentRangeTest {
           Thread.ofPlatform()
               .start(() -> {
                 try {
-                  range.enter(mode);
+                  range.enter(mode, SMALL);
                   outcome.complete(null);
                 } catch (Exception e) {
                   outcome.complete(e);
@@ -232,24 +236,37 @@ class CoherentRangeTest {
 
   @Test
   void anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne() throws Exception {
-    assertThat(range.visit(LockMode.PR)).as("without the lock").isEqualTo(Visit.REFUSED);
+    assertThat(range.visit(LockMode.PR, SMALL)).as("without the lock").isEqualTo(Visit.REFUSED);
     Asked grant = writerIn();
 
-    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn())).containsOnly(Visit.SERVED);
-    List<Visit> more = IntStream.range(0, 100).mapToObj(_ -> visited()).toList();
+    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(SMALL))).containsOnly(Visit.SERVED);
+    List<Visit> more = IntStream.range(0, 100).mapToObj(_ -> visited(SMALL)).toList();
     assertThat(more.getFirst()).isEqualTo(Visit.SERVED);
     assertThat(more.getLast()).isEqualTo(Visit.LAST);
 
     grant.owner().blocking(LockMode.PW); // it takes the range now
-    assertThat(range.visit(LockMode.PR)).isEqualTo(Visit.REFUSED);
+    assertThat(range.visit(LockMode.PR, SMALL)).isEqualTo(Visit.REFUSED);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"4, 64", "16, 32", "128, 7"})
+  void largerRequestsMoveTheRangeSooner(int kibibytes, int visits) throws Exception {
+    int bytes = kibibytes << 10;
+    var _ = writerIn();
+
+    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(bytes)))
+        .as("while this node uses it as much")
+        .containsOnly(Visit.SERVED);
+    assertThat(IntStream.range(1, visits).mapToObj(_ -> visited(bytes))).containsOnly(Visit.SERVED);
+    assertThat(visited(bytes)).isEqualTo(Visit.LAST);
   }
 
   @Tag("proof")
   @Test
   void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
     PlantedBug bug =
-        new PlantedBug("visits never fall", "", List.of(), Optional.empty())
-            .with("dlm/cluster/CoherentRange", "visits = Math.max(0, visits - 1);", "");
+        new PlantedBug("points never fall", "", List.of(), Optional.empty())
+            .with("dlm/cluster/CoherentRange", "points = Math.max(0, points - pointsOf(bytes));", "");
     String test =
         "dlm.cluster.CoherentRangeTest#anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne";
 
@@ -258,16 +275,16 @@ class CoherentRangeTest {
   }
 
   /** As a request for another node goes on when it is welcome. */
-  private Visit visited() {
-    Visit visit = range.visit(LockMode.PW);
-    assertThat(range.tryEnter(LockMode.PW)).isTrue();
+  private Visit visited(int bytes) {
+    Visit visit = range.visit(LockMode.PW, bytes);
+    assertThat(range.tryEnter(LockMode.PW, bytes)).isTrue();
     range.exit();
     return visit;
   }
 
-  private Visit visitThenOwn() {
-    Visit visit = visited();
-    assertThat(range.tryEnter(LockMode.PR)).isTrue();
+  private Visit visitThenOwn(int bytes) {
+    Visit visit = visited(bytes);
+    assertThat(range.tryEnter(LockMode.PR, bytes)).isTrue();
     range.exit();
     return visit;
   }
