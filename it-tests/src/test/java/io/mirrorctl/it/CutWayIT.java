@@ -63,7 +63,7 @@ class CutWayIT {
   }
 
   private static List<String> released() throws IOException {
-    return ReleasedProgram.of(ReleasedNodesIT.SECOND).command();
+    return ReleasedProgram.of(ReleasedProgram.SECOND).command();
   }
 
   /** The node gives up the array and comes back, and no disk fails; returns what it has said. */

@@ -123,7 +123,7 @@ class JointHeadsIT {
   @Test
   void aHeadServesBesideOneOfAnEarlierRelease() throws IOException, InterruptedException {
     List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
-    ReleasedProgram earlier = ReleasedProgram.of(ReleasedNodesIT.SECOND);
+    ReleasedProgram earlier = ReleasedProgram.of(ReleasedProgram.SECOND);
     try (JointHeads heads = JointHeads.start(directory, modes, earlier)) {
       for (JointHeads.Lun lun : heads.luns()) {
         try (MultipathDisk by1 = connect(heads.portals(0).subList(0, 1), lun, 1);

@@ -17,6 +17,9 @@ import java.util.stream.Stream;
 
 /** An earlier release of the program, compiled from the history of this checkout. */
 final class ReleasedProgram {
+  static final String FIRST = "ad562be";
+  static final String SECOND = "4555285a";
+
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 
   private final Path directory;

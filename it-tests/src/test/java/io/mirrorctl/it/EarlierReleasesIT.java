@@ -1,5 +1,7 @@
 package io.mirrorctl.it;
 
+import static io.mirrorctl.it.ReleasedProgram.FIRST;
+import static io.mirrorctl.it.ReleasedProgram.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.FreePorts;
@@ -31,9 +33,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 @Tag("safety")
 @Tag("proof")
 @Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-class ReleasedNodesIT {
-  private static final String FIRST = "ad562be";
-  static final String SECOND = "4555285a";
+class EarlierReleasesIT {
   private static final long PART = 1 << 20;
 
   @TempDir Path directory;
