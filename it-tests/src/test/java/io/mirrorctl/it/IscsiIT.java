@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChange;
@@ -135,6 +136,7 @@ class IscsiIT {
 
   @Test
   void qemuImgConvertsBothWays() throws IOException {
+    HostNeeds.requireQemuWithIscsi();
     byte[] bytes = new byte[64 << 20];
     new SplittableRandom(11).nextBytes(bytes);
     Arrays.fill(bytes, 5 << 20, 9 << 20, (byte) 0);
@@ -149,7 +151,8 @@ class IscsiIT {
   }
 
   @Test
-  void qemuIoWritesDiscardsAndReads() {
+  void qemuIoWritesDiscardsAndReads() throws IOException {
+    HostNeeds.requireQemuWithIscsi();
     String said =
         Tool.of(
                 "qemu-io",

@@ -208,6 +208,7 @@ class ManualIT {
   @Test
   void aGuestGetsTheDiskOfATarget() throws IOException {
     HostNeeds.requirePrograms("qemu-system-x86_64", "iscsi-inq");
+    HostNeeds.requireQemuWithIscsi();
     String iqn = "iqn.2026-01.com.example:";
 
     String printed =

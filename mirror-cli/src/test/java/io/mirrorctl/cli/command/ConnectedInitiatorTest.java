@@ -13,6 +13,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.file.Path;
 import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -27,6 +28,12 @@ class ConnectedInitiatorTest {
 
   @TempDir private Path directory;
 
+  @BeforeAll
+  static void needsQemu() throws IOException {
+    HostNeeds.requirePrograms("qemu-io");
+    HostNeeds.requireQemuWithIscsi();
+  }
+
   /** A program that keeps its session until it is told to end. */
   private static Process connect(NodeRig node, String initiator) throws IOException {
     String lun =
@@ -36,11 +43,7 @@ class ConnectedInitiatorTest {
         """
             .formatted(node.node().iscsiAddresses().getFirst(), DISKS, initiator)
             .replace("\n", "");
-    try {
-      return new ProcessBuilder("qemu-io", "-f", "raw", lun).redirectErrorStream(true).start();
-    } catch (IOException e) {
-      throw HostNeeds.unmet(e.getMessage());
-    }
+    return new ProcessBuilder("qemu-io", "-f", "raw", lun).redirectErrorStream(true).start();
   }
 
   /** Has it carry a command out; returns the line that says how that went. */

@@ -1,6 +1,8 @@
 package io.mirrorctl.core.block;
 
 import com.google.common.base.Splitter;
+import java.io.BufferedReader;
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.opentest4j.TestAbortedException;
@@ -30,6 +32,17 @@ public final class HostNeeds {
           .splitToStream(path)
           .noneMatch(directory -> Files.isExecutable(Path.of(directory, name)))) {
         throw unmet("there is no program " + name);
+      }
+    }
+  }
+
+  /** QEMU's driver for iSCSI is a package of its own. */
+  public static void requireQemuWithIscsi() throws IOException {
+    requirePrograms("qemu-img");
+    Process qemu = new ProcessBuilder("qemu-img", "info", "iscsi:").start();
+    try (BufferedReader errors = qemu.errorReader()) {
+      if (errors.lines().anyMatch(line -> line.contains("Unknown protocol"))) {
+        throw unmet("QEMU has no driver for iSCSI");
       }
     }
   }
