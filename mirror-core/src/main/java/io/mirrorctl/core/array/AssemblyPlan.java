@@ -59,15 +59,13 @@ record AssemblyPlan(
   }
 
   /**
+   * @param candidates at least one
    * @param options whether the array is to start although members are missing
    * @param alone no other node has the array in use, so none writes to members that are missing
    *     here
    */
   static AssemblyPlan of(List<Candidate> candidates, ArrayOptions options, boolean alone)
       throws ArrayException {
-    if (candidates.isEmpty()) {
-      throw ArrayException.failed("none of its disks can be read as a member of it");
-    }
     checkOneArray(candidates);
     Superblock freshest =
         Superblock.freshest(candidates.stream().map(Candidate::superblock))

@@ -62,6 +62,10 @@ final class Lineup {
     } else if (all.candidates().isEmpty()) {
       var _ = new Lineup(devices, false, false); // says what is wrong with the first
     }
+    if (all.candidates().isEmpty()) {
+      throw ArrayException.failed("none of its disks can be read as a member of it")
+          .after(all.notices());
+    }
     if (run) {
       all.leaveOutOtherArrays(name);
     }

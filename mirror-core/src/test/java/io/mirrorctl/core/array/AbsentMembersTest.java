@@ -100,6 +100,18 @@ class AbsentMembersTest {
         .hasMessageContaining("disk0: not a member of an array");
   }
 
+  /** A node of a cluster looks at the disks in this way before it assembles them. */
+  @Test
+  void aLookAtDisksWithoutAnythingGoodSaysWhatIsWrongWithEach() throws IOException {
+    List<SimDisk> disks = disks(2);
+    createArray(BitmapKind.CLUSTERED, disks);
+    List<SimDisk> bad =
+        List.of(spoil(disks.get(0), Wrong.WIPED), spoil(disks.get(1), Wrong.DAMAGED));
+
+    assertThatThrownBy(() -> ArrayIdentity.read(bad))
+        .hasMessageContainingAll("disk0", Wrong.WIPED.cause, "disk1", Wrong.DAMAGED.cause);
+  }
+
   @Test
   void ofTwoArraysNoneIsStartedIfNoneOrBothHaveTheName() throws Exception {
     for (String name : new String[] {"other", NAME}) {
