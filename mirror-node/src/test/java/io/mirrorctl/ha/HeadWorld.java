@@ -212,7 +212,7 @@ final class HeadWorld {
       return null;
     }
     head.state.listen((old, now) -> changed(head, old, now));
-    saw(head, head.state.record());
+    knows(head, head.state.record());
     var _ = head.begin(() -> lead(head));
     var _ = head.begin(() -> tell(head));
     for (int i = 0; i < INITIATORS; i++) {
@@ -418,7 +418,14 @@ final class HeadWorld {
         "the master is %s instead of %s, and all heads are well",
         now.roles().master(),
         master);
-    saw(head, now);
+    knows(head, now);
+  }
+
+  /** A head without a lease may have slept through a loss, after which versions began anew. */
+  private void knows(SimulatedHead head, LunRecord record) {
+    if (head.gates.hasLease() || !records.containsValue(record)) {
+      saw(head, record);
+    }
   }
 
   /** Whether the preferred head may not lead the LUN yet. */
