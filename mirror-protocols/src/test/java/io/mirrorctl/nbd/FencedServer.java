@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd;
 
-import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.nbd.RawClient.OptionReply;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
@@ -64,12 +64,11 @@ public final class FencedServer implements Closeable {
   }
 
   public FencedServer start() throws IOException {
-    return start(Env.system());
+    return start(SteadyTime.env());
   }
 
   public FencedServer start(Env env) throws IOException {
-    NodeFences fences =
-        NodeFences.load(state, storage, anonymousWriters, Ticker.systemTicker(), limit);
+    NodeFences fences = NodeFences.load(state, storage, anonymousWriters, env.ticker(), limit);
     var exports = new NbdExports();
     exports.add("disk", disk, "");
     NbdServerConfig config =

@@ -8,8 +8,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The time of nodes with short leases: it stands still while the process does, so that a machine
- * that halts for seconds does not end them all.
+ * The time for code with short leases or timeouts: it stands still while the process does, so that
+ * a machine that halts for seconds does not end them.
  */
 public final class SteadyTime extends Ticker implements InstantSource {
   private static final long STEP_MILLIS = 10;

@@ -4,10 +4,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
-import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.fuzz.Mutation;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
@@ -54,7 +54,7 @@ class ClientHandshakeTest {
 
   private ServerExport negotiate(byte[] recording, NbdUri uri) throws IOException {
     server.says(recording);
-    Deadline deadline = Deadline.in(Duration.ofSeconds(20), Ticker.systemTicker());
+    Deadline deadline = Deadline.in(Duration.ofSeconds(20), SteadyTime.env().ticker());
     ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
     try {
       return new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
@@ -311,7 +311,7 @@ class ClientHandshakeTest {
           NbdClientConfig.DEFAULT.withTimeouts(Duration.ofMillis(50), Duration.ofSeconds(1));
       assertThatExceptionOfType(DeviceException.class)
           .isThrownBy(
-              () -> NbdDevice.connect(server.uri(), config, io.mirrorctl.core.env.Env.system()))
+              () -> NbdDevice.connect(server.uri(), config, SteadyTime.env()))
           .withMessageContaining("no answer in time")
           .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.TIMEOUT));
     }

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
@@ -75,7 +76,7 @@ class CutSessionsTest {
   private static NbdDevice connect(NbdUri uri, int node) throws IOException {
     NbdClientConfig config =
         NbdClientConfig.DEFAULT.sharedBy(node(node, 6)).withRetryLimit(Duration.ofDays(1));
-    return NbdDevice.connect(uri, config, Env.system());
+    return NbdDevice.connect(uri, config, SteadyTime.env());
   }
 
   private static RemoteSessions sessions(NbdDevice device) {
@@ -249,14 +250,14 @@ class CutSessionsTest {
   void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
     server = new FencedServer(directory, disk).start();
     NbdClientConfig config = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
-    var known = ClientSession.Setup.of(server.uri(), config, Env.system());
+    var known = ClientSession.Setup.of(server.uri(), config, SteadyTime.env());
     var link = ServerLink.open(known);
     try {
       server.close();
       LostSession lost = await().until(link::lostSession, Optional::isPresent).orElseThrow();
       var unknown = new Endpoint.Tcp("[unknown without a look-up", 1);
       var uri = new NbdUri(false, unknown, "disk", Optional.empty());
-      var setup = ClientSession.Setup.of(uri, config, Env.system());
+      var setup = ClientSession.Setup.of(uri, config, SteadyTime.env());
 
       assertThat(new DiskServerCalls(link, setup, node(1, 6)).abandon(lost)).isFalse();
 

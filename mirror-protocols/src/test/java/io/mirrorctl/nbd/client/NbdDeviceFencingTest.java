@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.FencedServer;
 import java.io.IOException;
@@ -58,7 +58,7 @@ class NbdDeviceFencingTest {
   }
 
   private NbdDevice connect(NbdClientConfig config) throws IOException {
-    device = NbdDevice.connect(server.uri(), config, Env.system());
+    device = NbdDevice.connect(server.uri(), config, SteadyTime.env());
     return device;
   }
 
@@ -109,8 +109,9 @@ class NbdDeviceFencingTest {
   @Test
   void aServerThatDoesNotKnowItsClientsMayHaveLostWhatOthersWroteAtEveryBreak() throws Exception {
     try (var other = new FakeServer(directory, new SimDisk("other", 8 << 20));
-        NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, Env.system());
-        NbdDevice alone = NbdDevice.connect(other.uri(), NbdClientConfig.DEFAULT, Env.system())) {
+        NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, SteadyTime.env());
+        NbdDevice alone =
+            NbdDevice.connect(other.uri(), NbdClientConfig.DEFAULT, SteadyTime.env())) {
       for (int round = 0; round < 2; round++) {
         int before = other.accepted();
         other.dropConnections();
@@ -130,7 +131,7 @@ class NbdDeviceFencingTest {
         NbdDevice.connect(
             server.uri(),
             NbdClientConfig.DEFAULT.sharedBy(node(2, 7)).withRetryLimit(Duration.ofMillis(300)),
-            Env.system())) {
+            SteadyTime.env())) {
       connect(PATIENT);
       write(victim);
       assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.DONE);
@@ -143,7 +144,7 @@ class NbdDeviceFencingTest {
     assertThatIOException()
         .isThrownBy(() ->
             NbdDevice.connect(
-                server.uri(), NbdClientConfig.DEFAULT.sharedBy(node(2, 6)), Env.system()))
+                server.uri(), NbdClientConfig.DEFAULT.sharedBy(node(2, 6)), SteadyTime.env()))
         .withMessageContaining("node 2 (incarnation 6)")
         .withMessageContaining("fenced");
     write(device);
@@ -172,7 +173,7 @@ class NbdDeviceFencingTest {
   void theSessionBeforeADeathIsCutOffAndNotEndedInOrder() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
       fake.knowsNodes = true;
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, Env.system())) {
+      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, SteadyTime.env())) {
         write(shared);
         shared.fenceFirst(Map.of(2, 7L));
         write(shared);
@@ -195,7 +196,7 @@ class NbdDeviceFencingTest {
               end.complete(outcome);
             }
           };
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, Env.system())) {
+      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, SteadyTime.env())) {
         Batch batch = Submissions.ofThread().orElseThrow();
         shared.fenceFirst(Map.of(2, 7L));
         boolean begun = shared.start(batch, 0, ByteBuffer.allocate(BLOCK), transfer);

@@ -4,14 +4,13 @@ import static io.mirrorctl.nbd.FencedServer.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 
-import com.google.common.base.Ticker;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
@@ -79,7 +78,7 @@ class NbdDeviceOtherDiskTest {
   }
 
   private void connect(NbdUri uri, NbdClientConfig config) throws IOException {
-    device = NbdDevice.connect(uri, config, Env.system());
+    device = NbdDevice.connect(uri, config, SteadyTime.env());
     device.admitBy(disk -> {
       int found = first(disk);
       if (found != 1) {
@@ -218,7 +217,8 @@ class NbdDeviceOtherDiskTest {
       assertOnlyRead(other);
       assertThat(wrong.state).doesNotExist();
       try (NbdDevice owner =
-          NbdDevice.connect(wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), Env.system())) {
+          NbdDevice.connect(
+              wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), SteadyTime.env())) {
         owner.write(0, block(2), WriteOption.NONE);
       }
       try (var _ = serve("right", own)) {
@@ -251,7 +251,7 @@ class NbdDeviceOtherDiskTest {
   @Test
   void aServerWithOtherStorageIsNotAskedToFence() throws Exception {
     try (FencedServer server = serve("right", own)) {
-      Deadline deadline = Deadline.in(GiveUp.AFTER, Ticker.systemTicker());
+      Deadline deadline = Deadline.in(GiveUp.AFTER, SteadyTime.env().ticker());
       ClientSocket socket = ClientSocket.connect(address().address(), deadline);
       try {
         assertThatExceptionOfType(DeviceException.class)

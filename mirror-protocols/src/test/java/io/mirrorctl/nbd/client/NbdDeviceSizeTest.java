@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.TestServer;
@@ -48,7 +48,7 @@ class NbdDeviceSizeTest {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
         var device =
-            NbdDevice.attach(uri(server), NbdClientConfig.DEFAULT, host, false, Env.system())) {
+            NbdDevice.attach(uri(server), NbdClientConfig.DEFAULT, host, false, SteadyTime.env())) {
       assertThat(device.remeasure()).isEqualTo(BEFORE);
 
       resize(2 * BEFORE);
@@ -65,7 +65,7 @@ class NbdDeviceSizeTest {
   void anyOtherExportKeepsItsSize() throws IOException {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
-        var device = NbdDevice.connect(uri(server), NbdClientConfig.DEFAULT, Env.system())) {
+        var device = NbdDevice.connect(uri(server), NbdClientConfig.DEFAULT, SteadyTime.env())) {
       resize(2 * BEFORE);
       long _ = disk.remeasure();
 

@@ -12,7 +12,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Outcome;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.nbd.Nbd;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -39,7 +39,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
 
   @BeforeEach
   void start() throws DeviceException {
-    submissions = Submissions.start(Env.system());
+    submissions = Submissions.start(SteadyTime.env());
     batch = submissions.batch();
   }
 

@@ -7,7 +7,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.AttachLock;
@@ -37,7 +37,7 @@ class AttachedClientTest {
 
   private static NbdDevice attach(TestServer server, boolean returns) throws IOException {
     return NbdDevice.attach(
-        NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, HOST, returns, Env.system());
+        NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, HOST, returns, SteadyTime.env());
   }
 
   private static void write(NbdDevice device, int value) throws IOException {
@@ -86,13 +86,13 @@ class AttachedClientTest {
   @Test
   void whoIsConnectedIsKnownUntilItHasLeft() throws Exception {
     try (TestServer server = TestServer.start().with("vol", disk)) {
-      assertThat(server.exports.connectedHost("vol", Env.system())).isEmpty();
+      assertThat(server.exports.connectedHost("vol", SteadyTime.env())).isEmpty();
       try (NbdDevice _ = attach(server, false)) {
-        assertThat(server.exports.connectedHost("vol", Env.system())).hasValue("h1");
+        assertThat(server.exports.connectedHost("vol", SteadyTime.env())).hasValue("h1");
       }
       Awaitility.await()
           .atMost(GiveUp.AFTER)
-          .until(() -> server.exports.connectedHost("vol", Env.system()).isEmpty());
+          .until(() -> server.exports.connectedHost("vol", SteadyTime.env()).isEmpty());
     }
   }
 
@@ -110,10 +110,10 @@ class AttachedClientTest {
           throw new DeviceException(ofDisk, "planted");
         });
 
-        try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+        try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(attached);
         }
-        try (var device = NbdDevice.connect(uri, config, Env.system())) {
+        try (var device = NbdDevice.connect(uri, config, SteadyTime.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(other);
         }
       }
@@ -131,10 +131,10 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-      try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+      try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
       }
-      try (var device = NbdDevice.connect(uri, config, Env.system())) {
+      try (var device = NbdDevice.connect(uri, config, SteadyTime.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.OTHER);
       }
     }
@@ -151,7 +151,7 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       Hold first = holdFlushes();
-      try (var device = NbdDevice.attach(uri, config, HOST, false, Env.system())) {
+      try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
         write(device, 1);
         device.answerWithin(limit);
         assertThat(catchThrowableOfType(IOException.class, device::flush))
@@ -162,7 +162,7 @@ class AttachedClientTest {
         first.release();
       }
       Hold second = holdFlushes();
-      try (var device = NbdDevice.attach(uri, config, HOST, true, Env.system())) {
+      try (var device = NbdDevice.attach(uri, config, HOST, true, SteadyTime.env())) {
         write(device, 2);
         device.answerWithin(limit);
         device.answerWithin(GiveUp.AFTER);
@@ -185,7 +185,7 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk);
         NbdDevice stays =
             NbdDevice.connect(
-                NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, Env.system())) {
+                NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, SteadyTime.env())) {
       for (int i = 0; i < 20; i++) {
         NbdDevice device = attach(server, false);
         write(device, i);

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.SharedReader;
@@ -25,7 +25,8 @@ public final class TestServer implements Closeable {
     NbdServerConfig config =
         NbdServerConfig.on(new Endpoint.Unix(directory.resolve("socket")))
             .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
-    server = NbdServer.start(changes.apply(config), exports, Optional.empty(), Env.system(), many);
+    server =
+        NbdServer.start(changes.apply(config), exports, Optional.empty(), SteadyTime.env(), many);
   }
 
   public static TestServer start() {
