@@ -26,13 +26,13 @@ import java.util.Set;
  * files as disks. Nodes can be killed, paused and cut off, and the others do then what they would
  * do in earnest.
  *
- * <p>Sessions last 5 s by default: the others take that long, and a little more, to continue
+ * <p>Sessions last 9 s by default: the others take that long, and a little more, to continue
  * without a node. Shorter sessions are lost on a busy machine.
  *
  * <p>Threading: one thread at a time makes and changes the cluster; nodes are used by any.
  */
 public final class TestCluster implements AutoCloseable {
-  private static final Duration SESSION = Duration.ofSeconds(5);
+  private static final Duration SESSION = Duration.ofSeconds(9);
   private static final int TICKS_IN_A_SESSION = 5;
   private static final Duration PATIENCE = Duration.ofSeconds(60);
   private static final Duration LOOK = Duration.ofMillis(50);

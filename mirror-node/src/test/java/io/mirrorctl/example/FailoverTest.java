@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import io.mirrorctl.node.TestCluster;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
-import java.time.Duration;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -14,8 +13,7 @@ class FailoverTest {
 
   @Test
   void aWriteSurvivesItsNode() throws Exception {
-    Duration session = Duration.ofSeconds(9); // longer than a busy machine stands still
-    try (TestCluster cluster = TestCluster.start(directory, session, "n1", "n2")) {
+    try (TestCluster cluster = TestCluster.start(directory, "n1", "n2")) {
       cluster.create("vol", 16 << 20); // on two disks, in use on both nodes
       cluster.node("n1").device("vol").write(0, ByteBuffer.allocate(4096).putInt(0, 42));
 
