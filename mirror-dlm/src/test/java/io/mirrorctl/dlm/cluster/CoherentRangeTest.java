@@ -239,7 +239,8 @@ class CoherentRangeTest {
     assertThat(range.visit(LockMode.PR, SMALL)).as("without the lock").isEqualTo(Visit.REFUSED);
     Asked grant = writerIn();
 
-    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(SMALL))).containsOnly(Visit.SERVED);
+    assertThat(IntStream.range(0, 1000).mapToObj(_ -> visitThenOwn(SMALL)))
+        .containsOnly(Visit.SERVED);
     List<Visit> more = IntStream.range(0, 100).mapToObj(_ -> visited(SMALL)).toList();
     assertThat(more.getFirst()).isEqualTo(Visit.SERVED);
     assertThat(more.getLast()).isEqualTo(Visit.LAST);
@@ -266,7 +267,8 @@ class CoherentRangeTest {
   void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
     PlantedBug bug =
         new PlantedBug("points never fall", "", List.of(), Optional.empty())
-            .with("dlm/cluster/CoherentRange", "points = Math.max(0, points - pointsOf(bytes));", "");
+            .with(
+                "dlm/cluster/CoherentRange", "points = Math.max(0, points - pointsOf(bytes));", "");
     String test =
         "dlm.cluster.CoherentRangeTest#anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne";
 

@@ -310,8 +310,7 @@ class ClientHandshakeTest {
       NbdClientConfig config =
           NbdClientConfig.DEFAULT.withTimeouts(Duration.ofMillis(50), Duration.ofSeconds(1));
       assertThatExceptionOfType(DeviceException.class)
-          .isThrownBy(
-              () -> NbdDevice.connect(server.uri(), config, SteadyTime.env()))
+          .isThrownBy(() -> NbdDevice.connect(server.uri(), config, SteadyTime.env()))
           .withMessageContaining("no answer in time")
           .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.TIMEOUT));
     }
