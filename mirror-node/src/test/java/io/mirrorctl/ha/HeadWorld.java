@@ -41,8 +41,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A life of a cluster whose nodes serve one LUN together, from a seed: initiators write, register
  * and preempt each other by any head, while heads are paused, killed and cut off, mostly when they
- * change something, and the link between two heads falls silent or breaks. The record is removed
- * now and then, and an operator accepts it when that is a loss. It throws what does not hold.
+ * change something, and the link between two heads falls silent or breaks. Heads pass range locks
+ * to each other, and send requests to the one that has the range. The record is removed now and
+ * then, and an operator accepts it when that is a loss. It throws what does not hold.
  */
 final class HeadWorld {
   private static final int INITIATORS = 4;

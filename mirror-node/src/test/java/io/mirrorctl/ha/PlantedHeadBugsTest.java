@@ -28,6 +28,7 @@ class PlantedHeadBugsTest {
   private static final String STATE = "scsi/LunState";
   private static final String GATE = "ha/SharedGate";
   private static final String LOCK = "ha/GateLock";
+  private static final String RANGE = "dlm/cluster/CoherentRange";
   private static final String GROUPS = "node/targets/HeadGroups";
 
   /**
@@ -185,6 +186,20 @@ class PlantedHeadBugsTest {
               "",
               HeadLife.CALM,
               "refuses without a cause"),
+          bug(
+              "a head gives a range away while it writes there",
+              RANGE,
+              "if (inside == 0) { boolean mayRead",
+              "if (true) { boolean mayRead",
+              HeadLife.TROUBLED,
+              "while another head does"),
+          bug(
+              "a range opens before a dead head is taken over",
+              RANGE,
+              "half = mode != LockMode.NL && unfinished.getAsBoolean();",
+              "",
+              HeadLife.TROUBLED,
+              "while another head does"),
           bug(
               "a write begins although its host has given the path up",
               "core/block/ClientLease",

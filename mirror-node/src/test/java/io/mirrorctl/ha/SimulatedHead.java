@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
@@ -55,6 +56,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   private boolean halted;
   HeadGates gates;
   LunState state;
+  SimulatedRanges ranges;
 
   /** So long it takes at most until the array has fenced a dead node. */
   int fencingMillis = 4000;
@@ -141,6 +143,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
       throw new IOException(outcome.toString());
     }
     slots = lockspace;
+    ranges = new SimulatedRanges(lockspace);
     membership.onViewChange(slots::nodesGone);
     slots.nodesGone();
     takeOver();
@@ -150,6 +153,13 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   @Override
   public void slot(int slot, int who, long generation) {
     env.io().execute(this::takeOver);
+  }
+
+  @Override
+  public void freed(int slot, long generation) {
+    if (ranges != null) {
+      ranges.takenOver();
+    }
   }
 
   /** As an array does: the dead are fenced first. */
@@ -176,6 +186,9 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   @Override
   public CompletionStage<Void> halted(HaltCode code, String text) {
     halted = true;
+    if (ranges != null) {
+      ranges.end(text);
+    }
     return array.idle(incarnation());
   }
 

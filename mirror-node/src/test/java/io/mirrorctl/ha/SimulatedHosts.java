@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.scsi.HeadRoles;
@@ -32,16 +33,20 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
 import java.util.function.ToLongFunction;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Hosts with a path to each head. Each writes numbers to a block of its own. When a path breaks or
- * a head refuses, the host writes the same by another one, as multipath does, and newer numbers
- * behind that. An older number must never land behind a newer one.
+ * Hosts with a path to each head. Each writes numbers to a block of its own, and reads some back.
+ * When a path breaks or a head refuses, the host writes the same by another one, as multipath does,
+ * and newer numbers behind that. An older number must never land behind a newer one.
  */
 final class SimulatedHosts {
   private static final int HOSTS = 3;
+  private static final byte READ = 0x28;
+  private static final byte WRITE = 0x2a;
 
   /** After so long without an answer a host gives a path up. */
   private static final Duration PATIENCE = Duration.ofSeconds(12);
@@ -64,7 +69,7 @@ final class SimulatedHosts {
   private final Env env;
   private boolean calm;
 
-  /** Writes that one head has carried out for another one, as it had the range. */
+  /** Requests that one head has carried out for another one, as it had the range. */
   private int visits;
 
   /** By host: the last number that landed, and that the host knows of. */
@@ -153,14 +158,27 @@ final class SimulatedHosts {
   private final class Disk extends ForwardingDevice implements SharedRanges {
     private final SimulatedHead head;
 
-    /** Those whose ranges this head takes itself. */
-    private final Set<Integer> nextHere = new HashSet<>();
+    /** By host: writes of one node to the same block follow each other. */
+    private final List<Semaphore> turns =
+        Stream.generate(() -> new Semaphore(1, true)).limit(HOSTS).toList();
 
     private boolean isLate;
 
     Disk(SimulatedHead head) {
       super(new SimDisk("data", 1 << 20, SimulatedUnit.BLOCK));
       this.head = head;
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into) throws IOException {
+      ordered(
+          offset,
+          false,
+          () -> {
+            awaitLease();
+            sleep(head.env, below(20));
+            into.putLong(landed[host(offset)]).position(into.limit());
+          });
     }
 
     @Override
@@ -173,41 +191,69 @@ final class SimulatedHosts {
       }
       sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // until it has its turn
       isLate = false;
-      Await.done(array.range(host, head.incarnation()), "waiting for a range");
+      ordered(offset, true, () -> write(host, number, below(slow ? 9000 : 20)));
+    }
+
+    /** Where the master alone writes, arrays need no range locks, and get none here. */
+    private void ordered(long offset, boolean writes, SimulatedRanges.Request request)
+        throws IOException {
+      if (oneWrites) {
+        request.run();
+      } else {
+        head.ranges.ordered(offset, SimulatedUnit.BLOCK, writes, request);
+      }
+    }
+
+    private void write(int host, long number, Duration takes) throws IOException {
+      turns.get(host).acquireUninterruptibly();
       try {
-        while (!head.membership.lease().isValid()) {
-          if (head.isOver()) {
-            throw new DeviceException(IoFailure.CLOSED, "this node is out of its cluster");
-          }
-          sleep(head.env, Duration.ofMillis(100));
-        }
+        awaitLease();
         ClientLease.check();
         checkRight();
+        check(
+            isAlone(host), "%s writes in the range of host %d while another head does", head, host);
         long version = numbers.applyAsLong(head.state.record());
         Await.done(
             array
-                .write(head.node, head.incarnation(), -1 - host, version, below(slow ? 9000 : 20))
+                .write(head.node, head.incarnation(), -1 - host, version, takes)
                 .thenRun(() -> land(host, number)),
             "writing");
       } finally {
-        array.release(host, head.incarnation());
+        turns.get(host).release();
+      }
+    }
+
+    private boolean isAlone(int host) {
+      return array.underWay().stream()
+          .filter(write -> write.initiator() < 0 && write.incarnation() != head.incarnation())
+          .map(write -> -1 - write.initiator())
+          .noneMatch(other -> other / SimulatedRanges.BLOCKS == host / SimulatedRanges.BLOCKS);
+    }
+
+    private void awaitLease() throws DeviceException {
+      while (!head.membership.lease().isValid()) {
+        if (head.isOver()) {
+          throw new DeviceException(IoFailure.CLOSED, "this node is out of its cluster");
+        }
+        sleep(head.env, Duration.ofMillis(100));
       }
     }
 
     @Override
     public SharedRanges ranges() {
-      return this;
+      return oneWrites ? SharedRanges.NONE : this;
     }
 
     @Override
     public boolean areElsewhere(long offset, long length) {
-      return !array.has(host(offset), head.incarnation()) && !nextHere.remove(host(offset));
+      return head.ranges.areElsewhere(offset, length);
     }
 
     @Override
     public Visit visit(long offset, long length, boolean writes) {
-      if (!array.has(host(offset), head.incarnation())) {
-        return Visit.REFUSED;
+      Visit visit = head.ranges.visit(offset, length, writes);
+      if (visit == Visit.REFUSED) {
+        return visit;
       }
       visits++;
       if (!calm && random.nextInt(10) == 0) { // more often than by chance before it begins
@@ -215,12 +261,12 @@ final class SimulatedHosts {
         simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
         isLate = true;
       }
-      return random.nextInt(4) == 0 ? Visit.LAST : Visit.SERVED;
+      return visit;
     }
 
     @Override
     public void takeNext(long offset, long length) {
-      nextHere.add(host(offset));
+      head.ranges.takeNext(offset, length);
     }
 
     private static int host(long offset) {
@@ -286,6 +332,9 @@ final class SimulatedHosts {
       acknowledged[host] = number++;
       active.add(host);
       used.add(path.head.number);
+      if (random.nextInt(4) == 0 && !path.readsBack(host)) {
+        break;
+      }
       sleep(env, below(200));
     }
     path.broken = true;
@@ -323,11 +372,32 @@ final class SimulatedHosts {
 
     /** False if the host has to take another path. */
     boolean write(int host, long number) {
-      var heard = new CompletableFuture<Boolean>();
+      ByteBuffer data = ByteBuffer.allocate(SimulatedUnit.BLOCK).putLong(number);
+      return ask(cdb(WRITE, host), data).isPresent();
+    }
+
+    /** False if the host has to take another path. */
+    boolean readsBack(int host) {
+      Optional<ScsiResult> result = ask(cdb(READ, host), null);
+      result.ifPresent(read -> {
+        long found = read.data().getLong(read.data().position());
+        read.release();
+        check(found == acknowledged[host], "host %d reads %d", host, found);
+      });
+      return result.isPresent();
+    }
+
+    private static byte[] cdb(byte opcode, int host) {
+      return ByteBuffer.allocate(16).put(opcode).putInt(2, host).putShort(7, (short) 1).array();
+    }
+
+    /** The answer, if it comes and is GOOD. */
+    private Optional<ScsiResult> ask(byte[] cdb, @Nullable ByteBuffer data) {
+      var heard = new CompletableFuture<Optional<ScsiResult>>();
       head.env
           .io()
           .execute(() -> {
-            boolean done = isDone(host, number);
+            Optional<ScsiResult> done = answer(cdb, data);
             if (!broken && head.gates.hasLease()) {
               heard.complete(done);
             }
@@ -341,40 +411,38 @@ final class SimulatedHosts {
       }
       broken = true;
       sleep(env, RECOVERY);
-      return false;
+      return Optional.empty();
     }
 
-    private boolean isDone(int host, long number) {
-      byte[] cdb =
-          ByteBuffer.allocate(16)
-              .putShort((short) 0x2a00)
-              .putInt(host)
-              .putShort(7, (short) 1)
-              .array();
+    private Optional<ScsiResult> answer(byte[] cdb, @Nullable ByteBuffer data) {
       long arrival = head.env.ticker().read();
       while (!broken && head.env.ticker().read() - arrival < LONGEST_WAIT) {
-        ByteBuffer data = ByteBuffer.allocate(SimulatedUnit.BLOCK).putLong(number).rewind();
         ScsiResult result = run(nexus.take(0, cdb), data, new Caller(arrival));
         if (result == null) { // the host has to answer a ping first
           sleep(head.env, Duration.ofMillis(100));
         } else if (!isNews(result)) {
-          return result.status() == ScsiStatus.GOOD;
+          return Optional.of(result).filter(one -> one.status() == ScsiStatus.GOOD);
         }
       }
-      return false;
+      return Optional.empty();
     }
 
     /** As a portal does: without a thread if that can be. */
-    private static @Nullable ScsiResult run(ScsiCommand command, ByteBuffer data, Patient caller) {
+    private static @Nullable ScsiResult run(
+        ScsiCommand command, @Nullable ByteBuffer data, Patient caller) {
       Batch batch = Batch.withoutFiles();
-      if (command.start(batch, data, caller)) {
+      if (command.start(batch, rewound(data), caller)) {
         batch.submit();
         Optional<ScsiResult> result = caller.end.join();
         if (result.isPresent()) {
           return result.get();
         }
       }
-      return command.execute(data.rewind(), caller);
+      return command.execute(rewound(data), caller);
+    }
+
+    private static @Nullable ByteBuffer rewound(@Nullable ByteBuffer data) {
+      return data == null ? null : data.duplicate().clear();
     }
 
     private final class Caller extends Patient {

@@ -3,13 +3,9 @@ package io.mirrorctl.ha;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import java.time.Duration;
-import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.Deque;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
@@ -32,14 +28,6 @@ final class SimulatedArray {
   private final Simulation simulation;
   private final List<Write> underWay = new ArrayList<>();
   private final Set<Long> fenced = new HashSet<>();
-
-  /** By block: who may write to it, and behind that who waits. */
-  private final Map<Integer, Deque<Range>> ranges = new HashMap<>();
-
-  /** By block: who had the range last, and keeps it until another one wants it. */
-  private final Map<Integer, Long> owners = new HashMap<>();
-
-  private record Range(long incarnation, CompletableFuture<Void> granted) {}
 
   SimulatedArray(Simulation simulation) {
     this.simulation = simulation;
@@ -73,49 +61,6 @@ final class SimulatedArray {
   void fence(long incarnation) {
     fenced.add(incarnation);
     underWay.removeIf(write -> write.incarnation == incarnation);
-    owners.values().removeIf(owner -> owner == incarnation);
-    ranges
-        .values()
-        .forEach(queue -> {
-          queue.removeIf(range -> range.incarnation == incarnation);
-        });
-    ranges.forEach(this::grant);
-  }
-
-  /**
-   * Complete when no other write to a block is under way, from any head; what a dead node had is
-   * free when it is fenced.
-   */
-  CompletableFuture<Void> range(int block, long incarnation) {
-    var range = new Range(incarnation, new CompletableFuture<>());
-    if (!fenced.contains(incarnation)) {
-      Deque<Range> queue = ranges.computeIfAbsent(block, _ -> new ArrayDeque<>());
-      queue.add(range);
-      grant(block, queue);
-    }
-    return range.granted;
-  }
-
-  private void grant(int block, Deque<Range> queue) {
-    if (!queue.isEmpty()) {
-      owners.put(block, queue.getFirst().incarnation);
-      queue.getFirst().granted.complete(null);
-    }
-  }
-
-  /** Whether a head has the range of a block, and no other one waits for it. */
-  boolean has(int block, long incarnation) {
-    return Long.valueOf(incarnation).equals(owners.get(block))
-        && ranges.get(block).stream().allMatch(range -> range.incarnation == incarnation);
-  }
-
-  /** The end of a write to a block. */
-  void release(int block, long incarnation) {
-    Deque<Range> queue = ranges.get(block);
-    if (!fenced.contains(incarnation)) {
-      queue.removeFirst();
-      grant(block, queue);
-    }
   }
 
   /** Complete when nothing of that incarnation is under way. */

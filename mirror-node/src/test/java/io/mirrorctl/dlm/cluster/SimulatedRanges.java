@@ -1,0 +1,77 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.node.targets.SimulatedUnit;
+import java.io.IOException;
+
+/**
+ * The product's {@link CoherentRanges} for a tiny simulated array, whose ranges move after a few
+ * visits. As on an array with atomic writes, nobody enters a range that was granted while a slot
+ * waits for its takeover.
+ */
+public final class SimulatedRanges implements SharedRanges {
+  /** In one range. */
+  public static final int BLOCKS = 2;
+
+  /** A request counts as so many times larger. */
+  private static final long SCALE = 64;
+
+  private static final long RANGE_BYTES = BLOCKS * SimulatedUnit.BLOCK * SCALE;
+
+  private final CoherentRanges ranges;
+
+  /** A read or a write. */
+  public interface Request {
+    void run() throws IOException;
+  }
+
+  /**
+   * @param slots of the nodes that use the array
+   */
+  public SimulatedRanges(Lockspace slots) {
+    ranges =
+        new CoherentRanges(
+            slots,
+            () -> Long.MAX_VALUE,
+            RANGE_BYTES,
+            () -> slots.view().slots().stream().anyMatch(SlotState.NeedsTakeover.class::isInstance),
+            reason -> {
+              throw new AssertionError(reason);
+            });
+  }
+
+  /** Runs a request between those of other nodes. */
+  public void ordered(long offset, long length, boolean writes, Request request)
+      throws IOException {
+    ranges.ordered(
+        writes ? LockMode.PW : LockMode.PR, offset * SCALE, length * SCALE, request::run);
+  }
+
+  @Override
+  public boolean areElsewhere(long offset, long length) {
+    return ranges.areElsewhere(offset * SCALE, length * SCALE);
+  }
+
+  @Override
+  public Visit visit(long offset, long length, boolean writes) {
+    return ranges.visit(offset * SCALE, length * SCALE, writes);
+  }
+
+  @Override
+  public void takeNext(long offset, long length) {
+    ranges.takeNext(offset * SCALE, length * SCALE);
+  }
+
+  /** A slot has been taken over. */
+  public void takenOver() {
+    ranges.takenOver();
+  }
+
+  /** Requests that wait, and all to come, fail. */
+  public void end(String reason) {
+    ranges.end(reason);
+  }
+}
