@@ -29,6 +29,7 @@ import java.io.InterruptedIOException;
 import java.net.Socket;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -128,9 +129,9 @@ class HeadsTest {
 
     private void run() {
       while (!ends.get()) {
+        rest();
         List<Endpoint> portals = host.node.iscsiAddresses();
         if (portals.isEmpty()) {
-          Thread.onSpinWait();
           continue;
         }
         try (PlainInitiator initiator = PlainInitiator.login(portals.getFirst())) {
@@ -139,11 +140,16 @@ class HeadsTest {
             initiator.testReady();
             firstAnswered.compareAndSet(Long.MAX_VALUE, System.nanoTime());
             lastSent.set(sent);
+            rest();
           }
         } catch (IOException | AssertionError e) {
           // it serves no more, or not yet
         }
       }
+    }
+
+    private static void rest() {
+      Uninterruptibles.sleepUninterruptibly(Duration.ofMillis(1));
     }
 
     void awaitAnswer() {
