@@ -68,7 +68,7 @@
     <!-- compiling better pays only in the long forms -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- classes side by side: more hide their waits, but each process takes some ten seconds to warm up -->
-    <test.forks>4</test.forks>
+    <test.forks>5</test.forks>
     <!-- so that no class that waits for long comes last -->
     <test.order>alphabetical</test.order>
     <test.phase>test</test.phase>
@@ -490,7 +490,7 @@
       <id>proof</id>
       <properties>
         <test.groups>(proof | seeds) &amp; !extra &amp; !nightly</test.groups>
-        <test.part>8</test.part>
+        <test.part>12</test.part>
         <test.forks>7</test.forks>
       </properties>
     </profile>

@@ -11,7 +11,7 @@
   <description>The command mirrorctl</description>
 
   <properties>
-    <test.forks>3</test.forks>
+    <test.forks>4</test.forks>
     <!-- that of the toolchain -->
     <manPages.java>java</manPages.java>
   </properties>

@@ -11,7 +11,7 @@
   <description>The lock manager: DLM modes, membership and broadcasts</description>
 
   <properties>
-    <test.forks>5</test.forks>
+    <test.forks>6</test.forks>
     <test.order>reversealphabetical</test.order>
   </properties>
 

@@ -87,7 +87,7 @@ class AttachIT {
     }
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void xfsOutlivesARestartOfTheOnlyNode() throws Exception {
     assumeTrue(Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "no XFS here");

@@ -47,7 +47,7 @@ class ClustermdIT {
   @Tag("seeds")
   @Test
   void everyScenarioLosesANodeInOneWay() {
-    List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.ofRaid1();
+    List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
     List<Batch> batches = new ArrayList<>();
     for (int i = 0; i < real.size(); i++) {

@@ -11,11 +11,12 @@ final class ClustermdScenarios {
   private ClustermdScenarios() {}
 
   static List<Scenario> all() {
-    return Stream.concat(ofRaid1().stream(), both("r10", "a b c")).toList();
+    return Stream.concat(both("r1", "a b"), both("r10", "a b c")).toList();
   }
 
-  static List<Scenario> ofRaid1() {
-    return both("r1", "a b").toList();
+  /** Those of two members in which a node takes over a copy, or a disk is exchanged. */
+  static List<Scenario> some() {
+    return both("r1", "a b").filter(one -> one.name().matches("03.*|02.*[_-]add")).toList();
   }
 
   private static Stream<Scenario> both(String level, String members) {

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.hash.Hashing;
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.KernelFixture;
 import io.mirrorctl.core.format.Superblock;
@@ -37,11 +38,13 @@ class KernelFixturesIT {
     return KernelFixture.all().stream();
   }
 
-  /** One of each kind; the engine alone does the same with all of them in every build. */
+  /** The engine alone does the same with all fixtures in every build. */
   static Stream<KernelFixture> powerCuts() {
-    return fixtures().filter(fixture -> fixture.toString().endsWith("-powercut"));
+    String end = Seeds.areAll() ? "-powercut" : "-clustered-powercut";
+    return fixtures().filter(fixture -> fixture.toString().endsWith(end));
   }
 
+  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("powerCuts")
   void anArrayOfTheKernelIsReadResyncedAndComparedByANode(KernelFixture fixture)

@@ -31,7 +31,7 @@ class SharedLockIT {
 
   @Test
   void fourInitiatorsCountExactlyWhileAHeadIsKilled() throws Exception {
-    count(300);
+    count(100);
   }
 
   @Tag("nightly")

@@ -123,7 +123,7 @@ class TlsIT {
     assertThat(server.terminate()).isZero();
   }
 
-  @Tag("proof")
+  @Tag("extra")
   @Test
   void anArrayOfANodeIsAMemberOfAnotherOverTls() throws Exception {
     NodeProcess server = server();

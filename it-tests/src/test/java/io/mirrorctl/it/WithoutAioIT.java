@@ -1,19 +1,23 @@
 package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.params.provider.Arguments.arguments;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.RefusedCalls;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.client.NbdDevice;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
@@ -41,17 +45,24 @@ class WithoutAioIT {
         });
   }
 
+  /** The calls that fail, and the reason that operators get. */
+  static Stream<Arguments> refusals() {
+    return Stream.of(
+            arguments(
+                "io_setup=EPERM,io_submit=EPERM,io_getevents=EPERM",
+                "io_setup: Operation not permitted"),
+            arguments("io_getevents=EPERM", "io_getevents: Operation not permitted"),
+            arguments("io_submit=EPERM", "io_submit: Operation not permitted"),
+            arguments("io_setup=EAGAIN", "fs.aio-max-nr"),
+            arguments(
+                "io_setup=ENOSYS,io_submit=ENOSYS,io_getevents=ENOSYS",
+                "io_setup: Function not implemented"))
+        .limit(Seeds.count(16));
+  }
+
+  @Tag("seeds")
   @ParameterizedTest
-  @CsvSource(
-      delimiter = '|',
-      textBlock =
-          """
-          io_setup=EPERM,io_submit=EPERM,io_getevents=EPERM    | io_setup: Operation not permitted
-          io_setup=ENOSYS,io_submit=ENOSYS,io_getevents=ENOSYS | io_setup: Function not implemented
-          io_setup=EAGAIN                                      | fs.aio-max-nr
-          io_submit=EPERM                                      | io_submit: Operation not permitted
-          io_getevents=EPERM                                   | io_getevents: Operation not permitted
-          """)
+  @MethodSource("refusals")
   void requestsGoByThreadsAndOperatorsHearWhy(String refused, String why) throws Exception {
     List<String> program = new ArrayList<>(Jvm.running(RefusedCalls.class));
     program.addAll(List.of(refused, "io.mirrorctl.cli.Main"));

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @Tag("safety")
 class HeadSimulationTest {
   /** The proof has one in each mode, and all seeds are two. */
-  private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(40)));
+  private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(60)));
 
   private static LongStream seeds(long first, long end) {
     Long one = Long.getLong("heads.seed");
