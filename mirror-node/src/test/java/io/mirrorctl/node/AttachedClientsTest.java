@@ -14,7 +14,6 @@ import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
@@ -29,9 +28,6 @@ class AttachedClientsTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
 
-  /** Outlasts a machine that stands still for 5 s. */
-  private static final Duration SESSION = Duration.ofSeconds(9);
-
   @TempDir Path directory;
   private TestCluster cluster;
   private Endpoint a;
@@ -39,7 +35,7 @@ class AttachedClientsTest {
 
   @BeforeEach
   void start() throws IOException {
-    cluster = TestCluster.start(directory, SESSION, "a", "b");
+    cluster = TestCluster.start(directory, "a", "b");
     cluster.create("vol", 8 << 20);
     a = cluster.node("a").serveNbd("127.0.0.1:0");
     b = cluster.node("b").serveNbd("127.0.0.1:0");

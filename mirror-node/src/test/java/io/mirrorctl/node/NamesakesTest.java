@@ -9,7 +9,6 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -18,9 +17,6 @@ import org.junit.jupiter.api.io.TempDir;
 /** Two arrays have one name, each on another node of a cluster. */
 @Tag("proof")
 class NamesakesTest {
-  /** Outlasts a machine that stands still for 5 s. */
-  private static final Duration SESSION = Duration.ofSeconds(9);
-
   @TempDir private Path directory;
 
   private String[] disks(String name) throws IOException {
@@ -48,8 +44,7 @@ class NamesakesTest {
 
   @Test
   void bothNodesSaySoUntilOneHasStoppedItsArray() throws Exception {
-    try (TestCluster cluster =
-        TestCluster.start(directory.resolve("cluster"), SESSION, "a", "b", "c")) {
+    try (TestCluster cluster = TestCluster.start(directory.resolve("cluster"), "a", "b", "c")) {
       MirrorNode a = cluster.node("a");
       MirrorNode b = cluster.node("b");
       String[] one = disks("one");
