@@ -9,7 +9,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Heads of LUNs end in order, are relieved, or lose their disks, under {@link HeadRounds}. */
 @Tag("seeds")
 @Tag("safety")
-@Tag("proof")
+@Tag("extra")
 class EndedHeadsIT {
   @TempDir Path directory;
 

@@ -26,7 +26,7 @@ class JointHeadsIT {
 
   /**
    * {@code -Dcrash.rounds=N} for another number than 300, {@code -Dcrash.trouble=PART} for those
-   * alone whose names have it. CI runs some: {@link CutOffHeadsIT}, {@link EndedHeadsIT}, {@link
+   * alone whose names have it. Short forms: {@link CutOffHeadsIT}, {@link EndedHeadsIT}, {@link
    * KilledHeadsIT}.
    */
   @Tag("nightly")

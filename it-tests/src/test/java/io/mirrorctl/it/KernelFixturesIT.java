@@ -91,6 +91,7 @@ class KernelFixturesIT {
   }
 
   /** What a node of ours wrote, left behind when it was killed, and resynced or did not. */
+  @Tag("extra")
   @ParameterizedTest
   @CsvSource({"CLUSTERED, false"})
   void theKernelTakesWhatOurNodeHasWritten(BitmapKind kind, boolean resynced)

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** A LUN is wiped while heads die. */
 @Tag("safety")
-@Tag("proof")
+@Tag("extra")
 class SanitizedHeadsIT {
   private static final byte[] NOTHING = new byte[0];
   private static final byte PATTERN = 0x5a;
