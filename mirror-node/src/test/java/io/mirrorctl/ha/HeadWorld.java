@@ -10,7 +10,6 @@ import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Op;
-import io.mirrorctl.ha.link.SimulatedLink;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.HeadRoles;
@@ -29,14 +28,13 @@ import io.mirrorctl.scsi.TargetPort;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.SplittableRandom;
-import org.jspecify.annotations.Nullable;
+import java.util.random.RandomGenerator;
 
 /**
  * A life of a cluster whose nodes serve one LUN together, from a seed: initiators write, register
@@ -70,13 +68,9 @@ final class HeadWorld {
   private final int nodes;
   private final boolean calm;
   private final TargetMode mode;
+  private final HostBlocks blocks;
   private final SimulatedHosts hosts;
   private final HeadAnswers answers = new HeadAnswers();
-  private @Nullable SimulatedLink link;
-  private List<SimulatedHead> linked = List.of();
-
-  /** Until when two heads that have lost each other do not meet again. */
-  private Duration apartUntil = Duration.ZERO;
 
   /** How often the record was made; versions begin anew then. */
   private int beginnings;
@@ -84,7 +78,6 @@ final class HeadWorld {
   private int ambushes;
   private long answered;
   private long sessions;
-  private boolean linkIsWell;
   private boolean ending;
 
   /** How many commands and changes were answered. */
@@ -104,9 +97,9 @@ final class HeadWorld {
     array = new SimulatedArray(simulation);
     mode = MODES.get((int) (seed % MODES.size()));
     nodes = random.nextInt(2, 4);
-    hosts =
-        new SimulatedHosts(
-            simulation, heads, array, this::number, SimulatedUnit.hasOneWriter(mode), calm);
+    blocks =
+        new HostBlocks(simulation, array, this::number, SimulatedUnit.hasOneWriter(mode), calm);
+    hosts = new SimulatedHosts(simulation, heads, blocks);
     ambushes = calm ? 0 : random.nextInt(6);
     servers.onCommit(this::ambush);
     servers.onCommit(this::follow);
@@ -123,10 +116,11 @@ final class HeadWorld {
       simulation.after(Duration.ofSeconds(10).plus(below(TROUBLE)), this::removeAgainAndAgain);
     }
     acceptLosses();
-    tendLink();
+    var links = new HeadLinks(simulation, heads);
+    links.tend();
     simulation.run(TROUBLE.plusSeconds(10));
-    linkIsWell = true;
-    hosts.calmDown();
+    links.calmDown();
+    blocks.calmDown();
     ambushes = 0;
     servers.start();
     heads.forEach(head -> {
@@ -156,9 +150,7 @@ final class HeadWorld {
         check(simulation.runUntil(look::isDone, PEACE), "%s lets nobody in at the end", other);
       }
     }
-    check(
-        SimulatedUnit.hasOneWriter(mode) || hosts.visits() > 0,
-        "no head has written for another one");
+    blocks.untried().ifPresent(counts -> check(false, "%s", counts));
     check(
         writes > 0 && changes > 0 && answers.compared() > 0,
         "%d writes, %d changes, and %d answers to compare",
@@ -369,40 +361,6 @@ final class HeadWorld {
     }
   }
 
-  // ---- the link between two heads
-
-  /** It connects the two heads that have been there longest, as their interlinks do. */
-  private void tendLink() {
-    simulation.after(LOOK, this::tendLink);
-    List<SimulatedHead> two =
-        heads.stream()
-            .filter(head -> head.unit != null && !head.isOver())
-            .sorted(Comparator.comparingLong(SimulatedHead::incarnation))
-            .limit(2)
-            .toList();
-    if (link == null || link.isOver()) {
-      if (two.size() == 2 && simulation.time().compareTo(apartUntil) >= 0) {
-        linked = two;
-        link = new SimulatedLink(simulation, end(two.get(0)), end(two.get(1)));
-      }
-    } else if (!two.equals(linked)) {
-      link.breakOff();
-    } else if (!linkIsWell && random.nextInt(30) == 0) {
-      Duration time = below(Duration.ofSeconds(10));
-      apartUntil = simulation.time().plus(time);
-      if (random.nextBoolean()) {
-        link.fallSilent(time);
-      } else {
-        link.breakOff();
-      }
-    }
-  }
-
-  private static SimulatedLink.End end(SimulatedHead head) {
-    return new SimulatedLink.End(
-        head.node, head.env, head.number, head.incarnation(), head.unit.link());
-  }
-
   // ---- what heads know
 
   private void changed(SimulatedHead head, LunRecord old, LunRecord now) {
@@ -479,7 +437,7 @@ final class HeadWorld {
     return null;
   }
 
-  private static java.util.random.RandomGenerator env(SimulatedHead head) {
+  private static RandomGenerator env(SimulatedHead head) {
     return head.env.random();
   }
 
@@ -493,7 +451,7 @@ final class HeadWorld {
           && head.membership.lease().isValid()) {
         boolean slow = !calm && env(head).nextInt(300) == 0;
         Duration takes = Duration.ofMillis(env(head).nextInt(slow ? 9000 : 20));
-        Await.done(array.write(head.node, head.incarnation(), initiator, number, takes), "writing");
+        Await.done(array.write(head.node, head.incarnation(), number, takes), "writing");
         writes++;
       }
     } catch (IOException e) {

@@ -243,7 +243,7 @@ final class LoneHeadWorld {
             before);
         if (record.reservations().isRegistered(registrant(initiator))) {
           Duration takes = below(strikes(100) ? 40_000 : 20);
-          Await.done(array.write(node, number, initiator, record.version(), takes), "writing");
+          Await.done(array.write(node, number, record.version(), takes), "writing");
           writes++;
         }
       } finally {

@@ -201,6 +201,20 @@ class PlantedHeadBugsTest {
               HeadLife.TROUBLED,
               "while another head does"),
           bug(
+              "a head drops the data that come with the end of a read",
+              "ha/ForwardedCommands",
+              "room.put(0, returned, returned.position(), returned.remaining());",
+              "",
+              HeadLife.CALM,
+              " reads "),
+          bug(
+              "a head does not take a range when it is told to",
+              RANGE,
+              "takesNext = held == LockMode.NL;",
+              "",
+              HeadLife.CALM,
+              "goes on visiting"),
+          bug(
               "a write begins although its host has given the path up",
               "core/block/ClientLease",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",

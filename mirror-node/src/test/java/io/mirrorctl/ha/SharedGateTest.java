@@ -183,7 +183,7 @@ class SharedGateTest {
     SimulatedHead b = head(2);
     simulation.run(RENEWALS);
     LunRecord old = a.call(a.state::enter);
-    var _ = array.write(a.node, a.incarnation(), 1, old.version(), Duration.ofSeconds(60));
+    var _ = array.write(a.node, a.incarnation(), old.version(), Duration.ofSeconds(60));
     a.node.kill();
 
     CompletableFuture<LunRecord> change = b.begin(change(b, true));

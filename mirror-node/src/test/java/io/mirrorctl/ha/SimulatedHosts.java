@@ -1,29 +1,18 @@
 package io.mirrorctl.ha;
 
-import com.google.errorprone.annotations.FormatMethod;
-import com.google.errorprone.annotations.FormatString;
+import static io.mirrorctl.ha.HostBlocks.HOSTS;
+import static io.mirrorctl.ha.HostBlocks.sleep;
+
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLease;
-import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ForwardingDevice;
-import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.SharedRanges;
-import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
-import io.mirrorctl.scsi.HeadRoles;
 import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiResult;
 import io.mirrorctl.scsi.ScsiStatus;
-import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.HashSet;
@@ -33,18 +22,14 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Semaphore;
-import java.util.function.ToLongFunction;
-import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
  * Hosts with a path to each head. Each writes numbers to a block of its own, and reads some back.
  * When a path breaks or a head refuses, the host writes the same by another one, as multipath does,
- * and newer numbers behind that. An older number must never land behind a newer one.
+ * and then goes on with higher numbers. {@link HostBlocks} judges what lands.
  */
 final class SimulatedHosts {
-  private static final int HOSTS = 3;
   private static final byte READ = 0x28;
   private static final byte WRITE = 0x2a;
 
@@ -63,19 +48,8 @@ final class SimulatedHosts {
   private final Simulation simulation;
   private final SplittableRandom random;
   private final List<SimulatedHead> heads;
-  private final SimulatedArray array;
-  private final ToLongFunction<LunRecord> numbers;
-  private final boolean oneWrites;
+  private final HostBlocks blocks;
   private final Env env;
-  private boolean calm;
-
-  /** Requests that one head has carried out for another one, as it had the range. */
-  private int visits;
-
-  /** By host: the last number that landed, and that the host knows of. */
-  private final long[] landed = new long[HOSTS];
-
-  private final long[] acknowledged = new long[HOSTS];
 
   /** By host: by which it writes. */
   private final Path[] paths = new Path[HOSTS];
@@ -87,24 +61,12 @@ final class SimulatedHosts {
 
   /**
    * @param heads past and present
-   * @param numbers by which records follow each other
-   * @param oneWrites whether the master alone writes to the array
-   * @param calm whether nothing goes wrong but with the link
    */
-  SimulatedHosts(
-      Simulation simulation,
-      List<SimulatedHead> heads,
-      SimulatedArray array,
-      ToLongFunction<LunRecord> numbers,
-      boolean oneWrites,
-      boolean calm) {
+  SimulatedHosts(Simulation simulation, List<SimulatedHead> heads, HostBlocks blocks) {
     this.simulation = simulation;
     this.random = simulation.random();
     this.heads = heads;
-    this.array = array;
-    this.numbers = numbers;
-    this.oneWrites = oneWrites;
-    this.calm = calm;
+    this.blocks = blocks;
     this.env = simulation.node("hosts").threadedEnv();
     for (int host = 0; host < HOSTS; host++) {
       int one = host;
@@ -112,30 +74,14 @@ final class SimulatedHosts {
     }
   }
 
-  /** Ends the life if that does not hold, on whichever thread it was noticed. */
-  @FormatMethod
-  private void check(boolean holds, @FormatString String message, Object... args) {
-    if (!holds) {
-      var found = new AssertionError("%s: %s".formatted(simulation, message.formatted(args)));
-      simulation.after(
-          Duration.ZERO,
-          () -> {
-            throw found;
-          });
-    }
-  }
-
   private Duration below(int millis) {
     return Duration.ofMillis(random.nextInt(millis));
   }
 
-  /** Nothing goes wrong from now on. */
-  void calmDown() {
-    calm = true;
-  }
-
-  int visits() {
-    return visits;
+  /** The array as that head uses it. */
+  BlockDevice disk(SimulatedHead head) {
+    // paths break more often than by chance while a write waits
+    return blocks.disk(head, host -> paths[host].breakOff(below(2000)));
   }
 
   /** Forgets who has written. */
@@ -147,163 +93,6 @@ final class SimulatedHosts {
   /** Whether each host has written since, and by how many heads any of them has. */
   boolean haveWritten(int byHeads) {
     return active.size() == HOSTS && used.size() >= byHeads;
-  }
-
-  // ---- the array, as a head uses it
-
-  BlockDevice disk(SimulatedHead head) {
-    return new Disk(head);
-  }
-
-  private final class Disk extends ForwardingDevice implements SharedRanges {
-    private final SimulatedHead head;
-
-    /** By host: writes of one node to the same block follow each other. */
-    private final List<Semaphore> turns =
-        Stream.generate(() -> new Semaphore(1, true)).limit(HOSTS).toList();
-
-    private boolean isLate;
-
-    Disk(SimulatedHead head) {
-      super(new SimDisk("data", 1 << 20, SimulatedUnit.BLOCK));
-      this.head = head;
-    }
-
-    @Override
-    public void read(long offset, ByteBuffer into) throws IOException {
-      ordered(
-          offset,
-          false,
-          () -> {
-            awaitLease();
-            sleep(head.env, below(20));
-            into.putLong(landed[host(offset)]).position(into.limit());
-          });
-    }
-
-    @Override
-    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-      int host = host(offset);
-      long number = from.getLong(from.position());
-      boolean slow = !calm && random.nextInt(1500) == 0;
-      if (slow) {
-        paths[host].breakOff(below(2000)); // more often than by chance while a write waits
-      }
-      sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // until it has its turn
-      isLate = false;
-      ordered(offset, true, () -> write(host, number, below(slow ? 9000 : 20)));
-    }
-
-    /** Where the master alone writes, arrays need no range locks, and get none here. */
-    private void ordered(long offset, boolean writes, SimulatedRanges.Request request)
-        throws IOException {
-      if (oneWrites) {
-        request.run();
-      } else {
-        head.ranges.ordered(offset, SimulatedUnit.BLOCK, writes, request);
-      }
-    }
-
-    private void write(int host, long number, Duration takes) throws IOException {
-      turns.get(host).acquireUninterruptibly();
-      try {
-        awaitLease();
-        ClientLease.check();
-        checkRight();
-        check(
-            isAlone(host), "%s writes in the range of host %d while another head does", head, host);
-        long version = numbers.applyAsLong(head.state.record());
-        Await.done(
-            array
-                .write(head.node, head.incarnation(), -1 - host, version, takes)
-                .thenRun(() -> land(host, number)),
-            "writing");
-      } finally {
-        turns.get(host).release();
-      }
-    }
-
-    private boolean isAlone(int host) {
-      return array.underWay().stream()
-          .filter(write -> write.initiator() < 0 && write.incarnation() != head.incarnation())
-          .map(write -> -1 - write.initiator())
-          .noneMatch(other -> other / SimulatedRanges.BLOCKS == host / SimulatedRanges.BLOCKS);
-    }
-
-    private void awaitLease() throws DeviceException {
-      while (!head.membership.lease().isValid()) {
-        if (head.isOver()) {
-          throw new DeviceException(IoFailure.CLOSED, "this node is out of its cluster");
-        }
-        sleep(head.env, Duration.ofMillis(100));
-      }
-    }
-
-    @Override
-    public SharedRanges ranges() {
-      return oneWrites ? SharedRanges.NONE : this;
-    }
-
-    @Override
-    public boolean areElsewhere(long offset, long length) {
-      return head.ranges.areElsewhere(offset, length);
-    }
-
-    @Override
-    public Visit visit(long offset, long length, boolean writes) {
-      Visit visit = head.ranges.visit(offset, length, writes);
-      if (visit == Visit.REFUSED) {
-        return visit;
-      }
-      visits++;
-      if (!calm && random.nextInt(10) == 0) { // more often than by chance before it begins
-        simulation.after(Duration.ofMillis(1), head.node::pause);
-        simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
-        isLate = true;
-      }
-      return visit;
-    }
-
-    @Override
-    public void takeNext(long offset, long length) {
-      head.ranges.takeNext(offset, length);
-    }
-
-    private static int host(long offset) {
-      return (int) (offset / SimulatedUnit.BLOCK);
-    }
-
-    /** The record stays as it is while the command is inside. */
-    private void checkRight() {
-      check(!head.state.isLost(), "%s writes, and what is reserved is lost", head);
-      Optional<HeadRoles.Master> master = head.state.record().roles().master();
-      check(
-          !oneWrites
-              || master.equals(Optional.of(new HeadRoles.Master(head.number, head.incarnation()))),
-          "%s writes, and the master is %s",
-          head,
-          master);
-    }
-  }
-
-  private void land(int host, long number) {
-    check(
-        number >= acknowledged[host],
-        "write %d of host %d lands behind %d",
-        number,
-        host,
-        acknowledged[host]);
-    landed[host] = number;
-  }
-
-  // ---- hosts
-
-  private static void sleep(Env env, Duration time) {
-    try {
-      env.sleep(time);
-    } catch (InterruptedException e) {
-      throw new AssertionError(e);
-    }
   }
 
   private void work(int host) {
@@ -322,14 +111,13 @@ final class SimulatedHosts {
   /** Writes by a path for a while, or as long as it can; returns the next number. */
   private long write(int host, Path path, long first) {
     paths[host] = path;
-    if (!calm && random.nextInt(3) == 0) {
+    if (!blocks.isCalm() && random.nextInt(3) == 0) {
       path.breakOff(below(15_000));
     }
     long number = first;
     int writes = random.nextInt(1, 50);
     while (number < first + writes && path.write(host, number)) {
-      check(landed[host] == number, "write %d of host %d is lost", number, host);
-      acknowledged[host] = number++;
+      blocks.acknowledged(host, number++);
       active.add(host);
       used.add(path.head.number);
       if (random.nextInt(4) == 0 && !path.readsBack(host)) {
@@ -382,7 +170,7 @@ final class SimulatedHosts {
       result.ifPresent(read -> {
         long found = read.data().getLong(read.data().position());
         read.release();
-        check(found == acknowledged[host], "host %d reads %d", host, found);
+        blocks.wasRead(host, found);
       });
       return result.isPresent();
     }

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
+import java.util.OptionalInt;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
@@ -16,12 +17,13 @@ final class SimulatedArray {
   /**
    * A write under way.
    *
+   * @param range empty if the write stands for a command that takes no range lock
    * @param version of the record by which it was judged
    */
   record Write(
       SimulatedNode from,
       long incarnation,
-      int initiator,
+      OptionalInt range,
       long version,
       CompletableFuture<Void> done) {}
 
@@ -35,8 +37,14 @@ final class SimulatedArray {
 
   /** Complete when it has taken effect; never if the node is refused. */
   CompletableFuture<Void> write(
-      SimulatedNode from, long incarnation, int initiator, long version, Duration takes) {
-    var write = new Write(from, incarnation, initiator, version, new CompletableFuture<>());
+      SimulatedNode from, long incarnation, long version, Duration takes) {
+    return write(from, incarnation, OptionalInt.empty(), version, takes);
+  }
+
+  /** The same, in a range if there is one. */
+  CompletableFuture<Void> write(
+      SimulatedNode from, long incarnation, OptionalInt range, long version, Duration takes) {
+    var write = new Write(from, incarnation, range, version, new CompletableFuture<>());
     if (!fenced.contains(incarnation)) {
       underWay.add(write);
       simulation.after(takes, () -> arrives(write, true));

@@ -1,0 +1,74 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.ha.link.SimulatedLink;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.List;
+import java.util.SplittableRandom;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Connects the two heads of a {@link HeadWorld} that have been there longest, as their interlinks
+ * do. Now and then the link falls silent or breaks.
+ */
+final class HeadLinks {
+  private static final Duration LOOK = Duration.ofMillis(300);
+  private static final Duration LONGEST_TROUBLE = Duration.ofSeconds(10);
+
+  private final Simulation simulation;
+  private final SplittableRandom random;
+  private final List<SimulatedHead> heads;
+  private @Nullable SimulatedLink link;
+  private List<SimulatedHead> linked = List.of();
+  private boolean calm;
+
+  /** Until when two heads that have lost each other do not meet again. */
+  private Duration apartUntil = Duration.ZERO;
+
+  /**
+   * @param heads past and present
+   */
+  HeadLinks(Simulation simulation, List<SimulatedHead> heads) {
+    this.simulation = simulation;
+    this.random = simulation.random();
+    this.heads = heads;
+  }
+
+  /** No link gets into trouble from now on. */
+  void calmDown() {
+    calm = true;
+  }
+
+  /** Looks after the link, now and for the rest of the life. */
+  void tend() {
+    simulation.after(LOOK, this::tend);
+    List<SimulatedHead> two =
+        heads.stream()
+            .filter(head -> head.unit != null && !head.isOver())
+            .sorted(Comparator.comparingLong(SimulatedHead::incarnation))
+            .limit(2)
+            .toList();
+    if (link == null || link.isOver()) {
+      if (two.size() == 2 && simulation.time().compareTo(apartUntil) >= 0) {
+        linked = two;
+        link = new SimulatedLink(simulation, end(two.get(0)), end(two.get(1)));
+      }
+    } else if (!two.equals(linked)) {
+      link.breakOff();
+    } else if (!calm && random.nextInt(30) == 0) {
+      Duration time = Duration.ofNanos(random.nextLong(LONGEST_TROUBLE.toNanos()));
+      apartUntil = simulation.time().plus(time);
+      if (random.nextBoolean()) {
+        link.fallSilent(time);
+      } else {
+        link.breakOff();
+      }
+    }
+  }
+
+  private static SimulatedLink.End end(SimulatedHead head) {
+    return new SimulatedLink.End(
+        head.node, head.env, head.number, head.incarnation(), head.unit.link());
+  }
+}

@@ -1,0 +1,285 @@
+package io.mirrorctl.ha;
+
+import com.google.errorprone.annotations.FormatMethod;
+import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.cluster.SimulatedRanges;
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.node.targets.SimulatedUnit;
+import io.mirrorctl.scsi.HeadRoles;
+import io.mirrorctl.scsi.LunRecord;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.SplittableRandom;
+import java.util.concurrent.Semaphore;
+import java.util.function.IntConsumer;
+import java.util.function.ToLongFunction;
+import java.util.stream.Stream;
+
+/**
+ * A block for each of the {@link SimulatedHosts}, which holds a number, and the device by which
+ * each head reaches them. No acknowledged number may be lost or give way to a lower one, and no two
+ * heads may write in one range.
+ */
+final class HostBlocks {
+  static final int HOSTS = 3;
+
+  private final Simulation simulation;
+  private final SplittableRandom random;
+  private final SimulatedArray array;
+  private final ToLongFunction<LunRecord> numbers;
+  private final boolean oneWrites;
+  private boolean calm;
+
+  /** By host: the last number that landed, and that the host knows of. */
+  private final long[] landed = new long[HOSTS];
+
+  private final long[] acknowledged = new long[HOSTS];
+
+  private int reads;
+
+  /** Requests that the head with the range has carried out for another head. */
+  private int visits;
+
+  /**
+   * @param numbers by which records follow each other
+   * @param oneWrites whether the master alone writes to the array
+   * @param calm whether nothing goes wrong but with the link
+   */
+  HostBlocks(
+      Simulation simulation,
+      SimulatedArray array,
+      ToLongFunction<LunRecord> numbers,
+      boolean oneWrites,
+      boolean calm) {
+    this.simulation = simulation;
+    this.random = simulation.random();
+    this.array = array;
+    this.numbers = numbers;
+    this.oneWrites = oneWrites;
+    this.calm = calm;
+  }
+
+  /** Nothing goes wrong from now on. */
+  void calmDown() {
+    calm = true;
+  }
+
+  boolean isCalm() {
+    return calm;
+  }
+
+  /** The host has heard that this number is written. */
+  void acknowledged(int host, long number) {
+    check(landed[host] == number, "write %d of host %d is lost", number, host);
+    acknowledged[host] = number;
+  }
+
+  /** The host has read this number, with no write of its own since the acknowledged one. */
+  void wasRead(int host, long number) {
+    check(number == acknowledged[host], "host %d reads %d", host, number);
+    reads++;
+  }
+
+  /** The counts, if a life without reads or visits has proved nothing about them. */
+  Optional<String> untried() {
+    return reads > 0 && (oneWrites || visits > 0)
+        ? Optional.empty()
+        : Optional.of("%d reads, and %d visits".formatted(reads, visits));
+  }
+
+  /**
+   * The device of a head.
+   *
+   * @param slowWrites hears of each host whose write is about to wait for seconds
+   */
+  BlockDevice disk(SimulatedHead head, IntConsumer slowWrites) {
+    return new Disk(head, slowWrites);
+  }
+
+  private final class Disk extends ForwardingDevice implements SharedRanges {
+    private final SimulatedHead head;
+    private final IntConsumer slowWrites;
+
+    /** By host: writes of one node to the same block follow each other. */
+    private final List<Semaphore> turns =
+        Stream.generate(() -> new Semaphore(1, true)).limit(HOSTS).toList();
+
+    private boolean isLate;
+
+    Disk(SimulatedHead head, IntConsumer slowWrites) {
+      super(new SimDisk("data", 1 << 20, SimulatedUnit.BLOCK));
+      this.head = head;
+      this.slowWrites = slowWrites;
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into) throws IOException {
+      ordered(
+          offset,
+          false,
+          () -> {
+            awaitLease();
+            sleep(head.env, below(20));
+            into.putLong(landed[host(offset)]).position(into.limit());
+          });
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      int host = host(offset);
+      long number = from.getLong(from.position());
+      boolean slow = !calm && random.nextInt(1500) == 0;
+      if (slow) {
+        slowWrites.accept(host);
+      }
+      sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // until it has its turn
+      isLate = false;
+      ordered(offset, true, () -> write(host, number, below(slow ? 9000 : 20)));
+    }
+
+    /** Where the master alone writes, arrays need no range locks, and get none here. */
+    private void ordered(long offset, boolean writes, SimulatedRanges.Request request)
+        throws IOException {
+      if (oneWrites) {
+        request.run();
+      } else {
+        head.ranges.ordered(offset, SimulatedUnit.BLOCK, writes, request);
+      }
+    }
+
+    private void write(int host, long number, Duration takes) throws IOException {
+      turns.get(host).acquireUninterruptibly();
+      try {
+        awaitLease();
+        ClientLease.check();
+        checkRight();
+        check(
+            isAlone(host), "%s writes in the range of host %d while another head does", head, host);
+        long version = numbers.applyAsLong(head.state.record());
+        Await.done(
+            array
+                .write(head.node, head.incarnation(), range(host), version, takes)
+                .thenRun(() -> land(host, number)),
+            "writing");
+      } finally {
+        turns.get(host).release();
+      }
+    }
+
+    private boolean isAlone(int host) {
+      return array.underWay().stream()
+          .filter(write -> write.incarnation() != head.incarnation())
+          .noneMatch(write -> write.range().equals(range(host)));
+    }
+
+    private void awaitLease() throws DeviceException {
+      while (!head.membership.lease().isValid()) {
+        if (head.isOver()) {
+          throw new DeviceException(IoFailure.CLOSED, "this node is out of its cluster");
+        }
+        sleep(head.env, Duration.ofMillis(100));
+      }
+    }
+
+    @Override
+    public SharedRanges ranges() {
+      return oneWrites ? SharedRanges.NONE : this;
+    }
+
+    @Override
+    public boolean areElsewhere(long offset, long length) {
+      return head.ranges.areElsewhere(offset, length);
+    }
+
+    @Override
+    public Visit visit(long offset, long length, boolean writes) {
+      Visit visit = head.ranges.visit(offset, length, writes);
+      if (visit == Visit.REFUSED) {
+        return visit;
+      }
+      visits++;
+      if (!calm && random.nextInt(10) == 0) { // more often than by chance before it begins
+        simulation.after(Duration.ofMillis(1), head.node::pause);
+        simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
+        isLate = true;
+      }
+      return visit;
+    }
+
+    @Override
+    public void takeNext(long offset, long length) {
+      head.ranges.takeNext(offset, length);
+      check(!areElsewhere(offset, length), "%s goes on visiting a range that it is to take", head);
+    }
+
+    private static OptionalInt range(int host) {
+      return OptionalInt.of(host / SimulatedRanges.BLOCKS);
+    }
+
+    private static int host(long offset) {
+      return (int) (offset / SimulatedUnit.BLOCK);
+    }
+
+    /** The record stays as it is while the command is inside. */
+    private void checkRight() {
+      check(!head.state.isLost(), "%s writes, and what is reserved is lost", head);
+      Optional<HeadRoles.Master> master = head.state.record().roles().master();
+      check(
+          !oneWrites
+              || master.equals(Optional.of(new HeadRoles.Master(head.number, head.incarnation()))),
+          "%s writes, and the master is %s",
+          head,
+          master);
+    }
+  }
+
+  private void land(int host, long number) {
+    check(
+        number >= acknowledged[host],
+        "write %d of host %d lands behind %d",
+        number,
+        host,
+        acknowledged[host]);
+    landed[host] = number;
+  }
+
+  /** Ends the life if that does not hold, on whichever thread it was noticed. */
+  @FormatMethod
+  private void check(boolean holds, @FormatString String message, Object... args) {
+    if (!holds) {
+      var found = new AssertionError("%s: %s".formatted(simulation, message.formatted(args)));
+      simulation.after(
+          Duration.ZERO,
+          () -> {
+            throw found;
+          });
+    }
+  }
+
+  private Duration below(int millis) {
+    return Duration.ofMillis(random.nextInt(millis));
+  }
+
+  static void sleep(Env env, Duration time) {
+    try {
+      env.sleep(time);
+    } catch (InterruptedException e) {
+      throw new AssertionError(e);
+    }
+  }
+}
