@@ -44,11 +44,13 @@ class ClustermdIT {
   /** How one of them ended; without a failure it went well. */
   private record End(Scenario scenario, Loss loss, String failure) {}
 
+  /** Each scenario meets one loss, and each loss at least one scenario. */
   @Tag("seeds")
   @Test
-  void everyScenarioLosesANodeInOneWay() {
+  void scenariosLoseANodeInOneWayEach() {
     List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
+    assertThat(all).hasSizeGreaterThanOrEqualTo(real.size());
     List<Batch> batches = new ArrayList<>();
     for (int i = 0; i < real.size(); i++) {
       List<Scenario> own = new ArrayList<>();

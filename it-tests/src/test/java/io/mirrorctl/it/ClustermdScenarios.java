@@ -1,6 +1,7 @@
 package io.mirrorctl.it;
 
 import java.util.List;
+import java.util.Set;
 import java.util.stream.Stream;
 
 /**
@@ -16,7 +17,10 @@ final class ClustermdScenarios {
 
   /** Those of two members in which a node takes over a copy, or a disk is exchanged. */
   static List<Scenario> some() {
-    return both("r1", "a b").filter(one -> one.name().matches("03.*|02.*[_-]add")).toList();
+    Set<String> names =
+        Set.of(
+            "02r1_Manage_add", "02r1_Manage_re-add", "03r1_switch-recovery", "03r1_switch-resync");
+    return all().stream().filter(one -> names.contains(one.name())).toList();
   }
 
   private static Stream<Scenario> both(String level, String members) {

@@ -45,7 +45,7 @@ class WithoutAioIT {
         });
   }
 
-  /** The calls that fail, and the reason that operators get. */
+  /** The calls that fail, and the reason that operators get; the proof takes the first two. */
   static Stream<Arguments> refusals() {
     return Stream.of(
             arguments(
@@ -57,7 +57,7 @@ class WithoutAioIT {
             arguments(
                 "io_setup=ENOSYS,io_submit=ENOSYS,io_getevents=ENOSYS",
                 "io_setup: Function not implemented"))
-        .limit(Seeds.count(16));
+        .limit(Seeds.areAll() ? Long.MAX_VALUE : 2);
   }
 
   @Tag("seeds")
