@@ -60,7 +60,9 @@
     <spotless.version>3.11.0</spotless.version>
     <!-- the opening is for simulations and tests of interleavings: they schedule virtual threads themselves; on two cores the common
          pool has one thread, and what tests start side by side would run one after the other -->
-    <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false -Xmx1g -XX:+UseSerialGC -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
+    <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
+    <!-- huge pages save a few percent of the time; where the system has none, Java need not say so -->
+    <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
     <!-- one of so many seeds is run -->
     <test.part>64</test.part>
     <!-- classes that may have failed by chance; 0 where tests look for what is rare -->
@@ -421,6 +423,7 @@
             <!-- a compiler that runs for seconds is not worth optimizing: half the CPU time -->
             <arg>-J-XX:TieredStopAtLevel=1</arg>
             <arg>-J-XX:+UseSerialGC</arg>
+            <arg>-J-XX:CompileThresholdScaling=0.4</arg>
           </compilerArgs>
         </configuration>
       </plugin>

@@ -36,8 +36,8 @@ final class Jvm {
     return ImmutableList.<String>builder()
         .add(Path.of(System.getProperty("java.home"), "bin", "java").toString())
         .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
-        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
-        .add("-XX:CompileThresholdScaling=4", "-Djdk.reflect.useNativeAccessorOnly=true")
+        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:+UseTransparentHugePages")
+        .add("-Djdk.reflect.useNativeAccessorOnly=true")
         .add("-Xlog:disable") // nothing about the archive in the logs that tests read
         .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
         .add(arguments)
