@@ -498,7 +498,7 @@
       </properties>
     </profile>
     <profile>
-      <!-- mvn clean test-compile -Plint: compiles with Error Prone, which takes as long again -->
+      <!-- for .ci/lint: compiles with Error Prone, which takes five times as long -->
       <id>lint</id>
       <build>
         <plugins>

@@ -36,7 +36,7 @@ final class Jvm {
     return ImmutableList.<String>builder()
         .add(Path.of(System.getProperty("java.home"), "bin", "java").toString())
         .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
-        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:+UseTransparentHugePages")
+        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
         .add("-Djdk.reflect.useNativeAccessorOnly=true")
         .add("-Xlog:disable") // nothing about the archive in the logs that tests read
         .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
