@@ -65,8 +65,6 @@
     <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
     <!-- one of so many seeds is run -->
     <test.part>64</test.part>
-    <!-- classes that may have failed by chance; 0 where tests look for what is rare -->
-    <test.repeated>3</test.repeated>
     <!-- compiling better pays only in the long forms -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- classes side by side: more hide their waits, but each process takes some ten seconds to warm up -->
@@ -74,7 +72,7 @@
     <!-- so that no class that waits for long comes last -->
     <test.order>alphabetical</test.order>
     <test.phase>test</test.phase>
-    <test.groups>!proof &amp; !extra &amp; !nightly</test.groups>
+    <test.groups>!slow &amp; !nightly</test.groups>
   </properties>
 
   <dependencyManagement>
@@ -341,29 +339,6 @@
                 <forkCount>${test.forks}</forkCount>
                 <runOrder>${test.order}</runOrder>
                 <redirectTestOutputToFile>true</redirectTestOutputToFile>
-                <!-- the second run says what that means -->
-                <testFailureIgnore>true</testFailureIgnore>
-              </configuration>
-            </execution>
-            <execution>
-              <id>second-run</id>
-              <phase>${test.phase}</phase>
-              <goals>
-                <goal>test</goal>
-              </goals>
-              <configuration>
-                <test>SecondRun</test>
-                <dependenciesToScan>
-                  <dependency>io.mirrorctl:mirror-core:test-jar</dependency>
-                </dependenciesToScan>
-                <reportsDirectory>${project.build.directory}/second-run</reportsDirectory>
-                <systemPropertyVariables>
-                  <test.reports>${project.build.directory}/surefire-reports</test.reports>
-                  <test.begin>${maven.build.timestamp}</test.begin>
-                  <test.groups>${test.groups}</test.groups>
-                  <test.repeated>${test.repeated}</test.repeated>
-                  <test.unsteady>${session.executionRootDirectory}/target/unsteady</test.unsteady>
-                </systemPropertyVariables>
               </configuration>
             </execution>
           </executions>
@@ -435,9 +410,6 @@
       <!-- looks for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-cli -am
            '-Dtest=*FuzzTest' -Dsurefire.failIfNoSpecifiedTests=false -Dfuzz.seconds=90 -->
       <id>fuzz</id>
-      <properties>
-        <test.repeated>0</test.repeated>
-      </properties>
       <dependencies>
         <dependency>
           <groupId>com.code-intelligence</groupId>
@@ -492,7 +464,7 @@
       <!-- mvn verify -Pproof: tests that take too long for each build; see CONTRIBUTING.md -->
       <id>proof</id>
       <properties>
-        <test.groups>(proof | seeds) &amp; !extra &amp; !nightly</test.groups>
+        <test.groups>slow &amp; !nightly</test.groups>
         <test.part>12</test.part>
         <test.forks>7</test.forks>
       </properties>

@@ -20,8 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Initiators write atomically through heads that are killed in the middle. */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class AtomicHeadsIT {
   private static final int BLOCK = 512;
   private static final int BLOCKS = 256;

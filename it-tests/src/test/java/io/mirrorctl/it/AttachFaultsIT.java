@@ -24,8 +24,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What goes wrong on a host that has an array attached, and its way out. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class AttachFaultsIT {
   /** Of Linux, from sector 2048 on. */
   private static final byte[] ONE_PARTITION = {

@@ -28,7 +28,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** File systems on arrays that this host has attached, whose nodes are killed. */
-@Tag("safety")
 class AttachIT {
   @TempDir Path directory;
   private Path mountPoint;
@@ -87,7 +86,7 @@ class AttachIT {
     }
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void xfsOutlivesARestartOfTheOnlyNode() throws Exception {
     assumeTrue(Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "no XFS here");

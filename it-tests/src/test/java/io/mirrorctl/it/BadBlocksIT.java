@@ -23,8 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two nodes, and a disk with sectors that take no write. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class BadBlocksIT {
   private static final long DISK_BYTES = 16 << 20;
   private static final int UNIT = 1 << 20;

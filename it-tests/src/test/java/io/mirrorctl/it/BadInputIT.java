@@ -27,8 +27,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What is wrong with disks is said clearly, with the right exit code, and nothing is written. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class BadInputIT {
   private static final long DISK_BYTES = 16 << 20;
 

@@ -9,13 +9,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The benchmark script with nbdkit in the place of a node: does it measure, and clean up? */
-@Tag("proof")
+@Tag("slow")
 class BenchIT {
   private static final Path SCRIPT = Path.of("src/bench/run");
 
   @TempDir Path directory;
 
-  @Tag("extra")
   @Test
   void everyServerIsMeasuredInEveryJob() {
     var output =

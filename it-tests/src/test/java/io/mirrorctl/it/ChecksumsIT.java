@@ -12,7 +12,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes as processes, whose disks change by themselves. */
-@Tag("safety")
 class ChecksumsIT {
   @TempDir Path directory;
 
@@ -40,7 +39,7 @@ class ChecksumsIT {
   }
 
   /** Takes a minute: nodes make checksums of what they wrote only after a rest. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatTwoNodesWroteGetsChecksumsByWhichACheckMends() throws Exception {
     List<Path> disks = ChecksumArrays.create(directory, "--cluster", "c");

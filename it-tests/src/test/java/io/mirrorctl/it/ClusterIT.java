@@ -21,7 +21,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes as processes that share an array, and one that dies or sleeps while it writes. */
-@Tag("safety")
 class ClusterIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long PART = 4 << 20;
@@ -81,7 +80,7 @@ class ClusterIT {
     endCleanlyWithEqualMembers();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatSleepsBeyondItsSessionWritesNothingOldAndComesBack()
       throws IOException, InterruptedException {

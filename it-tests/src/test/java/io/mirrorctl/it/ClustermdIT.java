@@ -25,8 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Runs the {@link ClustermdScenarios}. Several of them share two nodes and lose one of them at the
  * same moment, each in the middle of what it does.
  */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class ClustermdIT {
   private static final int ON_ONE_PAIR = 8;
 
@@ -45,7 +44,6 @@ class ClustermdIT {
   private record End(Scenario scenario, Loss loss, String failure) {}
 
   /** Each scenario meets one loss, and each loss at least one scenario. */
-  @Tag("seeds")
   @Test
   void scenariosLoseANodeInOneWayEach() {
     List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();

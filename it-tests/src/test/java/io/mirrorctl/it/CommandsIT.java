@@ -20,7 +20,7 @@ class CommandsIT {
   @TempDir Path directory;
 
   /** Services and containers often have none. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"", "C"})
   void withoutALocaleADiskMayHaveAnUmlaut(String locale) throws IOException {
@@ -88,7 +88,7 @@ class CommandsIT {
     assertThat(output.err()).startsWith("mirrorctl: standard output cannot be written");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBenchmarkThatIsInterruptedLeavesNoFiles() throws IOException {
     Path place = Files.createDirectory(directory.resolve("place"));
@@ -102,7 +102,7 @@ class CommandsIT {
     assertThat(place).isEmptyDirectory();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aCheckThatIsInterruptedTellsWhatItHasFound() throws IOException {
     Launched.of("create", "m", disk("a"), disk("b"), "--assume-clean").run();
@@ -136,7 +136,7 @@ class CommandsIT {
     return Files.exists(MoreFiles.listFiles(place).getFirst().resolve("plain"));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void bashCompletesCommandsAndOptions() throws IOException {
     Path script = directory.resolve("completion");
@@ -155,7 +155,7 @@ class CommandsIT {
     assertThat(output.out()).contains("examine", "examine-bitmap");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFullFileSystemIsReportedAndNoHalfArrayIsLeft() throws IOException {
     Path first = disk("a");
@@ -180,7 +180,7 @@ class CommandsIT {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoMakesAnArrayOfBlockDevicesIsToldHowToKeepLinuxFromIt() throws IOException {
     Path file = disk("file");

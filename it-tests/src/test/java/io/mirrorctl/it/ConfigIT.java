@@ -18,7 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ConfigIT {
   @TempDir Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeComesBackWithItsArraysAfterAKillAndFindsADiskThatMoved() throws Exception {
     Path a = directory.resolve("a.img");
@@ -52,7 +52,7 @@ class ConfigIT {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatANodeSaysOfItselfBringsBackWhatItHasNow() throws Exception {
     Path a = directory.resolve("a # 1.img"); // a comment, if it were not quoted

@@ -39,8 +39,7 @@ import org.junit.jupiter.api.io.TempDir;
  * he asked for or a clear answer, nothing hangs, both nodes see the same array after it, and its
  * members are equal at the end.
  */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class ConflictingCommandsIT {
   private static final long DISK_BYTES = 12 << 20;
   private static final int BLOCK = 4096;
@@ -97,7 +96,6 @@ class ConflictingCommandsIT {
     cluster.close();
   }
 
-  @Tag("extra")
   @Test
   void oneWinsAndTheOtherGetsAClearAnswer() throws Exception {
     rounds(30);

@@ -24,8 +24,7 @@ import org.junit.jupiter.api.io.TempDir;
  * fio, while containers die, stand still, lose networks and are replaced: nothing that was
  * acknowledged is lost, the nodes come back by themselves, and the members end up equal.
  */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class ContainersIT {
   private static final Duration SESSION = Duration.ofSeconds(5);
   private static final int BLOCKS = 1024;
@@ -47,7 +46,6 @@ class ContainersIT {
     run(EXAMPLE, List.of(Blow.CRASH, Blow.PAUSE, Blow.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
-  @Tag("extra")
   @Test
   void nodesSurviveTheLossOfTheirWaysToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, ContainerTrouble.ON_SERVERS, Duration.ZERO);

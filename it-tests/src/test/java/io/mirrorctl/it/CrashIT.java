@@ -22,7 +22,6 @@ import org.junit.jupiter.params.provider.CsvSource;
  * all that differs, and a resync by it makes the members equal. {@code -Dcrash.seed=N} repeats the
  * choices of a run, though not what the machine made of them.
  */
-@Tag("safety")
 class CrashIT {
   private static final long MEMBER_BYTES = 32 << 20;
 
@@ -33,13 +32,13 @@ class CrashIT {
     onFiles(2, BitmapKind.INTERNAL, 65536, 3);
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void nothingPromisedIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({"2, CLUSTERED, 65536, 3", "3, INTERNAL, 262144, 2"})
   void nothingPromisedIsLostOnDisksThatLoseTheirCaches(
@@ -49,7 +48,7 @@ class CrashIT {
   }
 
   /** Would a left-out flush be noticed? Both disks say that they have flushed, and have not. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void disksThatDoNotFlushAreFoundOut() throws IOException {
     List<SimDisk> disks = disks(2);

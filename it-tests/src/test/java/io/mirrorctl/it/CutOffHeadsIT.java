@@ -7,9 +7,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Heads of LUNs lose ZooKeeper, each other, or both, under {@link HeadRounds}. */
-@Tag("seeds")
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class CutOffHeadsIT {
   @TempDir Path directory;
 

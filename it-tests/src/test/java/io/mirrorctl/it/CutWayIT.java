@@ -21,8 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** One of two nodes loses its connection to a disk server, which the other one still reaches. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class CutWayIT {
   private static final long PART = 4 << 20;
   private static final long ENOUGH = 100;
@@ -50,13 +49,11 @@ class CutWayIT {
     assertThat(lose(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
   }
 
-  @Tag("extra")
   @Test
   void aNodeOfAnEarlierReleaseDoesNot() throws Exception {
     assertThat(lose(Jvm.mirrorctl(), released())).doesNotContain(CUT);
   }
 
-  @Tag("extra")
   @Test
   void aServerOfAnEarlierReleaseCutsNone() throws Exception {
     assertThat(lose(released(), Jvm.mirrorctl())).doesNotContain(CUT);

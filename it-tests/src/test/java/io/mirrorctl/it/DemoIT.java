@@ -52,7 +52,7 @@ class DemoIT {
     return text.replaceAll("\\s+", " ");
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void theDemoHoldsAndLeavesNothingBehind() {
     var run = demo("--size", "24M").run();
@@ -77,7 +77,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
     var run = demo("--checksums", "--json").run();
@@ -95,7 +95,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void aDiskWithTwoPathsOutlivesANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();
@@ -118,7 +118,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void anyFileWillDoAndTheDisksAreKeptOnRequest() throws IOException {
     Path input = Files.write(directory.resolve("small"), new byte[1000]);
@@ -148,7 +148,7 @@ class DemoIT {
     assertThat(directory.resolve("disk-b")).hasContent("precious");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSignalEndsTheNodesAndRemovesTheFiles() {
     try (Background run = Background.start(command("--ha"), directory.resolve("log"))) {

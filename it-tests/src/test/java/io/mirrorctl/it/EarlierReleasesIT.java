@@ -30,8 +30,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Nodes of earlier releases and of this one take arrays over from each other, also in use. */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 @Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class EarlierReleasesIT {
   private static final long PART = 1 << 20;

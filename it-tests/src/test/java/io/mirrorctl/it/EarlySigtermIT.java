@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A node that is told to stop before it serves. */
-@Tag("proof")
+@Tag("slow")
 class EarlySigtermIT {
   /** What Java says if it is told to end in some moments before it comes to the program. */
   private static final String JAVA_WAS_STARTING = "Error occurred during initialization of VM";
@@ -78,7 +78,6 @@ class EarlySigtermIT {
     assertUsable("m", disks);
   }
 
-  @Tag("extra")
   @Test
   void atAnyMomentItStopsCleanly() throws Exception {
     long seed = System.nanoTime();

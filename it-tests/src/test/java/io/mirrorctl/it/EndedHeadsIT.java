@@ -7,9 +7,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Heads of LUNs end in order, are relieved, or lose their disks, under {@link HeadRounds}. */
-@Tag("seeds")
-@Tag("safety")
-@Tag("extra")
+@Tag("slow")
 class EndedHeadsIT {
   @TempDir Path directory;
 

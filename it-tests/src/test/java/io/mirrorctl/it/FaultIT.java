@@ -110,7 +110,7 @@ class FaultIT {
 
   // ---- reads
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aReadErrorIsMendedFromTheOtherMemberAndCounted() throws Exception {
     DiskFault[] bad =
@@ -130,7 +130,7 @@ class FaultIT {
   }
 
   /** A scrub reads every member, also where clients read another one. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aCheckTriesToMendEveryReadErrorItMeets() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(100)));
@@ -141,7 +141,7 @@ class FaultIT {
     assertThat(array.member(disk).state()).isEqualTo("faulty"); // the sector stays bad
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aMemberWhoseSectorsStayBadIsFailedAndItsDataComeFromTheOther() throws Exception {
     Path disk = faulty(0, oneInEachReadUnit());
@@ -156,7 +156,7 @@ class FaultIT {
     assertAllDataIsRight(client);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSectorThatTheLastMemberCannotReadIsTheClientsErrorAndTheMemberStays() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(800)));
@@ -189,7 +189,7 @@ class FaultIT {
     assertAllDataIsRight(client);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFailedMemberIsStaleAtTheNextAssemblyAndComesBackByReAdd() throws Exception {
     try (var faulty =
@@ -216,7 +216,7 @@ class FaultIT {
     assertAllDataIsRight(client);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFlushErrorFailsTheMemberAndTheFlushSucceeds() throws Exception {
     Path disk = faulty(0, DiskFault.onFlush());
@@ -231,7 +231,7 @@ class FaultIT {
     assertAllDataIsRight(client);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theLastMemberIsNeverFailedItsErrorsAreTheClients() throws Exception {
     Path disk = faulty(0, DiskFault.onWrite(onMember(2048)));
@@ -250,7 +250,7 @@ class FaultIT {
     assertThat(found).isEqualTo(piece(6 << 20));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void errorsOfAllMembersAtOnceAreTheClientsAndTheArrayGoesOn() throws Exception {
     Path first = faulty(0, DiskFault.onWrite(onMember(2048)));
@@ -288,7 +288,7 @@ class FaultIT {
     assertAllDataIsRight(client);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aComparisonOfStoppedMembersGoesOnBehindABadSector() throws IOException {
     Path faulty = faulty(1, DiskFault.onRead(onMember(5000)));

@@ -19,8 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes as processes that share an array, one of which has no fence command. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class FencingIT {
   @TempDir Path directory;
 

@@ -21,7 +21,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** An ext4 file system on an array whose node is killed while files are written. */
-@Tag("safety")
 class FileSystemIT {
   @TempDir Path directory;
 
@@ -62,7 +61,7 @@ class FileSystemIT {
     assertThat(MemberFiles.sameData(members.get(0), members.get(1))).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void fstrimGivesSpaceBackOnABlockDeviceAndAtAnNbdServer() throws Exception {
     List<Path> images = ArrayOnDisks.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);

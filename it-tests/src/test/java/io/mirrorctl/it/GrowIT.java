@@ -18,8 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** An array that two nodes have in use gets another size, and then another kind of bitmap. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class GrowIT {
   private static final int BLOCK = 4096;
 

@@ -14,12 +14,10 @@ import io.mirrorctl.node.targets.TargetChange;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The node that serves a cluster's iSCSI targets is killed while an initiator writes. */
-@Tag("safety")
 class HeadsIT {
   private static final String ARRAY = "m";
   private static final String TARGET = PlainInitiator.TARGET;

@@ -19,7 +19,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Arrays with a disk that neither answers nor fails. */
-@Tag("safety")
 class HungDiskIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final int MIB = 1 << 20;
@@ -94,7 +93,7 @@ class HungDiskIT {
     assertThat(MemberFiles.sameData(files.get(0), files.get(1))).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theArrayGoesOnWithoutADiskOnAFrozenFileSystem() throws Exception {
     Path image = directory.resolve("image");

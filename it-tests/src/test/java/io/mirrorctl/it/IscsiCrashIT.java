@@ -17,15 +17,13 @@ import org.junit.jupiter.api.io.TempDir;
  * to SYNCHRONIZE CACHE is true afterwards, and the reservation of the LUN still stands. {@code
  * -Dcrash.seed=N} makes other choices.
  */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class IscsiCrashIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final int CHUNK_BYTES = 65536;
 
   @TempDir Path directory;
 
-  @Tag("extra")
   @Test
   void initiatorsLoseNothingPromisedOnFiles() throws IOException, InterruptedException {
     onFiles(2);

@@ -182,7 +182,7 @@ class IscsiIT {
   }
 
   /** libiscsi's own tests of targets; src/iscsi/conformance runs them with LUNs of all kinds. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void libiscsisTestsOfTargetsPass() throws IOException {
     String said =

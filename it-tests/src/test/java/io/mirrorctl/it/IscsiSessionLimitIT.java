@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("proof")
+@Tag("slow")
 class IscsiSessionLimitIT {
   private static final String TARGET = PlainInitiator.TARGET;
 

@@ -18,7 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
  * this build from a local repository that ends with the test. All else comes from the one that this
  * build uses, and what is missing there from Maven Central.
  */
-@Tag("extra")
+@Tag("slow")
 class JavaPageIT {
   private static final List<String> MODULES =
       List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node");

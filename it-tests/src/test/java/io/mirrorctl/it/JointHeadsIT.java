@@ -19,8 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Initiators use LUNs that two nodes serve together. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class JointHeadsIT {
   @TempDir Path directory;
 
@@ -163,7 +162,6 @@ class JointHeadsIT {
     assertThat(found).isEqualTo(data);
   }
 
-  @Tag("extra")
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.ACTIVE_ACTIVE))) {

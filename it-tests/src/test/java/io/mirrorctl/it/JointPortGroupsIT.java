@@ -13,7 +13,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What two nodes say of the port groups of one LUN: each the same, to the last byte. */
-@Tag("extra")
+@Tag("slow")
 class JointPortGroupsIT {
   private static final String REPORT = "a3 0a 00000000 000000ff 00 00";
   private static final String REPORT_EXTENDED = "a3 2a 00000000 000000ff 00 00";

@@ -29,8 +29,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 
 /** Arrays of the Linux kernel under a real node, and arrays of ours under the real kernel. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class KernelFixturesIT {
   @TempDir Path directory;
 
@@ -44,7 +43,6 @@ class KernelFixturesIT {
     return fixtures().filter(fixture -> fixture.toString().endsWith(end));
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("powerCuts")
   void anArrayOfTheKernelIsReadResyncedAndComparedByANode(KernelFixture fixture)
@@ -91,7 +89,6 @@ class KernelFixturesIT {
   }
 
   /** What a node of ours wrote, left behind when it was killed, and resynced or did not. */
-  @Tag("extra")
   @ParameterizedTest
   @CsvSource({"CLUSTERED, false"})
   void theKernelTakesWhatOurNodeHasWritten(BitmapKind kind, boolean resynced)

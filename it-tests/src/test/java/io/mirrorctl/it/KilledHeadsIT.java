@@ -7,9 +7,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Heads of LUNs are killed or stopped, under {@link HeadRounds}. */
-@Tag("seeds")
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class KilledHeadsIT {
   @TempDir Path directory;
 

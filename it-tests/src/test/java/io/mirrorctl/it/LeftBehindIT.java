@@ -38,8 +38,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * dirty slots are adopted and copied, and then the kernel takes the members. Among them the three
  * cases in which Linux 6.1 itself loses data.
  */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class LeftBehindIT {
   /** A machine that halts for 5 s ends none. */
   private static final Duration SESSION = Duration.ofSeconds(9);
@@ -104,7 +103,6 @@ class LeftBehindIT {
     }
   }
 
-  @Tag("extra")
   @Test
   void bothSlotsAreDirtyAndOneNodeAssembles() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
@@ -117,7 +115,6 @@ class LeftBehindIT {
     assertEqualAndClean(files);
   }
 
-  @Tag("extra")
   @Test
   void onlyChunkZeroIsDirtyInTheSlotOfADeadNode() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
@@ -141,7 +138,6 @@ class LeftBehindIT {
     assertEqualAndClean(files);
   }
 
-  @Tag("extra")
   @Test
   void aMemberIsTakenBackWithBitsInSeveralSlots() throws IOException, InterruptedException {
     List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Each command must succeed. Directories of the host become directories of the test, disks become
  * files, and hosts become loopback addresses.
  */
-@Tag("proof")
+@Tag("slow")
 class ManualIT {
   private static final long PROCESS = ProcessHandle.current().pid();
 
@@ -87,7 +87,6 @@ class ManualIT {
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwxr-xr-x"));
   }
 
-  @Tag("extra")
   @Test
   void theFirstCommandsOfACheckoutRunTheDemo() {
     Tool.Output demo =
@@ -234,7 +233,6 @@ class ManualIT {
         .containsPattern("n1 .* up");
   }
 
-  @Tag("extra")
   @Test
   void aNodeIsShownADiskThatHasAnotherNameThere() throws IOException {
     HostNeeds.requireRoot();

@@ -19,13 +19,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** An array of a file and an NBD export whose server goes away and comes back. */
-@Tag("safety")
 class NbdMemberIT {
   private static final long MEMBER_BYTES = 32 << 20;
 
   @TempDir Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aServerThatIsKilledAndStartedAgainUnderLoadStaysAMember() throws Exception {
     List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);

@@ -52,7 +52,7 @@ class NbdMountIT {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDamagedFileSystemDoesNotPassTheCheck() {
     try (var mount = NbdMount.connect(uri, directory.resolve("a")).format()) {

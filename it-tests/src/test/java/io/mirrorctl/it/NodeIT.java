@@ -104,7 +104,7 @@ class NodeIT {
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatWasKilledComesBackAndMakesTheMembersEqual()
       throws IOException, InterruptedException {
@@ -169,7 +169,7 @@ class NodeIT {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSecondNodeIsKeptFromTheSocketAndFromTheDisks() {
     List<Path> disks = disks();

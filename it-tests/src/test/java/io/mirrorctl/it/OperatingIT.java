@@ -24,7 +24,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * with the page. In a console block, a line that begins with {@code $} is a command. So is one in a
  * comment, which prints nothing.
  */
-@Tag("proof")
+@Tag("slow")
 class OperatingIT {
   private static final Path DOCUMENTS = Path.of("../docs");
   private static final Pattern HIDDEN = Pattern.compile("<!-- \\$ (.*) -->");

@@ -26,7 +26,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes that each have their own way to one of the disks, and one way that is cut. */
-@Tag("safety")
 class PathLossIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long PART = 4 << 20;
@@ -121,7 +120,7 @@ class PathLossIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void withOnPathLossFailTheDiskIsFailedForAllAndTheNodeGoesOn() throws Exception {
     var _ = way("n1");

@@ -16,14 +16,13 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Initiators write to a LUN by two paths, of which one after the other is cut. */
-@Tag("safety")
 class PathsIT {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
 
   @TempDir Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noAcknowledgedWriteIsLostWhenPathsBreak() throws IOException, InterruptedException {
     List<Path> disks = ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 16);

@@ -18,8 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
  * An initiator shuts others out of LUNs that two nodes serve together, while one of the nodes gets
  * into trouble. {@code -Dcrash.seed=N} makes other choices.
  */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class PreemptedHostsIT {
   private static final List<HeadTrouble> TROUBLES =
       List.of(

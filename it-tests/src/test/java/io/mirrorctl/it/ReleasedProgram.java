@@ -19,6 +19,7 @@ import java.util.stream.Stream;
 final class ReleasedProgram {
   static final String FIRST = "ad562be";
   static final String SECOND = "4555285a";
+  static final String THIRD = "b1511707";
 
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 

@@ -16,8 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A LUN is wiped while heads die. */
-@Tag("safety")
-@Tag("extra")
+@Tag("slow")
 class SanitizedHeadsIT {
   private static final byte[] NOTHING = new byte[0];
   private static final byte PATTERN = 0x5a;

@@ -28,7 +28,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes that share an array of disks on disk servers: dead ones are refused there. */
-@Tag("safety")
 class ServeDiskIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long ENOUGH = 200;
@@ -118,7 +117,7 @@ class ServeDiskIT {
     endCleanlyWithEqualMembers(first);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatSleepsBeyondItsSessionWithWritesInFlightIsRefusedAndComesBack() throws Exception {
     serveDisks();
@@ -167,7 +166,7 @@ class ServeDiskIT {
     endCleanlyWithEqualMembers(first);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDiskServerThatIsKilledAndStartedAgainUnderLoadHasLostNothing() throws Exception {
     serveDisks();
@@ -197,7 +196,7 @@ class ServeDiskIT {
     endCleanlyWithEqualMembers(first);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeIsFencedThoughTheServerOfOneDiskIsGoneForGood() throws Exception {
     serveDisks();
@@ -238,7 +237,7 @@ class ServeDiskIT {
     assertThat(run.err()).contains(words);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatCannotBeServedIsSaidWithTheRightExitCode() throws Exception {
     serveDisks();
@@ -259,7 +258,7 @@ class ServeDiskIT {
     assertThat(Files.readString(state)).isEqualTo("rubbish\n");
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void nodesReachADiskServerOverTls() throws Exception {
     LibnbdCertificates tls = LibnbdCertificates.make(directory.resolve("tls"));

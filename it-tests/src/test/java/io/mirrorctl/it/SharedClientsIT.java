@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The programs people use, on two nodes of one array. */
-@Tag("proof")
+@Tag("slow")
 class SharedClientsIT {
   @TempDir Path directory;
   private List<Path> disks;

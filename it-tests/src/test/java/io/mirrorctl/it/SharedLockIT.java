@@ -21,8 +21,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Four initiators at two heads count a block up by COMPARE AND WRITE, as VMFS takes its locks,
  * while a head is killed.
  */
-@Tag("safety")
-@Tag("proof")
+@Tag("slow")
 class SharedLockIT {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
   private static final int COUNTERS = 4;

@@ -11,8 +11,7 @@ import org.junit.jupiter.api.Test;
  * A minute of {@code mirrorctl soak}. Longer runs are made by the command itself; what it prints
  * when it fails tells how to repeat the faults, and where everything is.
  */
-@Tag("safety")
-@Tag("extra")
+@Tag("slow")
 class SoakIT {
   /** For a machine with much else to do. */
   private static final Duration LIMIT = Duration.ofMinutes(15);

@@ -90,7 +90,7 @@ class TlsIT {
     return Files.write(directory.resolve(name), data);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void clientsWithACertificateAreServedAndOthersAreNot() throws Exception {
     NodeProcess server = server();
@@ -123,7 +123,7 @@ class TlsIT {
     assertThat(server.terminate()).isZero();
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void anArrayOfANodeIsAMemberOfAnotherOverTls() throws Exception {
     NodeProcess server = server();
@@ -134,7 +134,7 @@ class TlsIT {
     assertThat(server.terminate()).isZero();
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void anExportOfNbdkitIsAMemberOverTls() throws Exception {
     Path remote = random("remote", 0);
@@ -203,7 +203,7 @@ class TlsIT {
     return node("outer", arguments);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whyAServerIsNotUsedIsSaid() throws Exception {
     String url = uri(server());

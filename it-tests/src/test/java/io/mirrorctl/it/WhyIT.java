@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A node that stands still while another changes the array, and a third party asks why. */
-@Tag("proof")
+@Tag("slow")
 class WhyIT {
   /** So long that n2 is not ejected while it is looked at. */
   private static final Duration SESSION = Duration.ofSeconds(18);

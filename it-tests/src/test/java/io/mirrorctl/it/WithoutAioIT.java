@@ -22,8 +22,7 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Nodes on hosts that refuse Linux AIO, or a part of it. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class WithoutAioIT {
   private static final long MEMBER_BYTES = 16 << 20;
   private static final int WRITERS = 4;
@@ -60,7 +59,6 @@ class WithoutAioIT {
         .limit(Seeds.areAll() ? Long.MAX_VALUE : 2);
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("refusals")
   void requestsGoByThreadsAndOperatorsHearWhy(String refused, String why) throws Exception {

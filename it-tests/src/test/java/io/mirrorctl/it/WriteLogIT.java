@@ -23,7 +23,6 @@ import org.junit.jupiter.api.io.TempDir;
  * A node's two members lie on one disk whose requests QEMU writes down. The disk is brought back to
  * every moment at which something had become durable, and the array assembled from it.
  */
-@Tag("safety")
 @Tag("nightly")
 class WriteLogIT {
   private static final int MEMBER_BYTES = 4 << 20;

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("proof")
+@Tag("slow")
 class CliArchitectureTest {
   private static final JavaClasses MODULE = Rule.moduleOf(Main.class);
 

@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("proof")
+@Tag("slow")
 class LateLoggersTest {
   private static final String LOGBACK = "ch.qos.logback.classic.LoggerContext";
 

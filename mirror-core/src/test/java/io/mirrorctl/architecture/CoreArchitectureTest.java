@@ -7,7 +7,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("proof")
+@Tag("slow")
 class CoreArchitectureTest {
   private static final JavaClasses CORE = Rule.moduleOf(Env.class);
 

@@ -18,7 +18,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Holds every rule against the classes of {@code fixture}, which break all of them: a rule that
  * finds nothing because a package is empty, or because it was written wrong, would show here.
  */
-@Tag("proof")
+@Tag("slow")
 class RulesBiteTest {
   private static final String ROOT = "io.mirrorctl.architecture.fixture";
   private static final JavaClasses FIXTURE = new ClassFileImporter().importPackages(ROOT);

@@ -28,7 +28,7 @@ class LargeArrayTest {
 
   @TempDir private Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void itsBitmapCostsLittleMemoryMoreThanThatOfASmallArray(boolean clean) throws Exception {

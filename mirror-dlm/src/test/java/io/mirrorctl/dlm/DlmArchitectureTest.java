@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("proof")
+@Tag("slow")
 class DlmArchitectureTest {
   private static final JavaClasses MODULE = Rule.moduleOf(LockMode.class);
 

@@ -43,7 +43,7 @@ class KeptLocksThreadsTest {
     assertThat(lock.convert(LockMode.NL).join()).isInstanceOf(Granted.class);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoTakesALockAllTheTimeNeverHasItTogetherWithAnotherNode() throws Exception {
     try (var servers = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));

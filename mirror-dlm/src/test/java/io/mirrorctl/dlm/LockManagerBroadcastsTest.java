@@ -190,7 +190,7 @@ class LockManagerBroadcastsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aMemberThatDoesNotAnswerIsEjectedAndTheSenderGoesOn() throws Exception {
     try (var one = new HearingNode(cluster(), 1, HASTY);

@@ -180,7 +180,7 @@ class LockManagerTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void afterTheEndNothingIsWaitedFor() throws Exception {
     var node = new HearingNode(cluster(), 63);
@@ -236,7 +236,7 @@ class LockManagerTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoDiesKeepsNobodyOutOfALockspaceNorOfItsBroadcasts() throws Exception {
     var two = new LockspaceSettings(2, Map.of());
@@ -255,7 +255,7 @@ class LockManagerTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLockForEachOrderLeavesNothingBehind() throws Exception {
     try (LockManager stays = LockManager.join(cluster(), 1)) {
@@ -277,7 +277,7 @@ class LockManagerTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoSurvivesAsksItsFenceAgentAndHaltsIfItsArbiterSaysNo() throws Exception {
     var fenced = new CopyOnWriteArrayList<Incarnation>();
@@ -341,7 +341,7 @@ class LockManagerTest {
     return new LockspaceSettings(4, Map.of("sector", sector));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void withoutServersItSaysSo() {
     var nobody =

@@ -33,7 +33,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The other programs of this package are what docs/java.md shows, and they run. */
-@Tag("proof")
+@Tag("slow")
 class JavaPageTest {
   private static final Pattern SHOWN = Pattern.compile("(?s)```java\n(.*?)```");
 

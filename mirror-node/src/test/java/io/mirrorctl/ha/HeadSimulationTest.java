@@ -12,7 +12,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * {@code -Dheads.lives} says how many each build runs.
  */
 @ExtendWith(Silent.class)
-@Tag("safety")
 class HeadSimulationTest {
   /** The proof has one in each mode, and all seeds are two. */
   private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(60)));
@@ -26,26 +25,22 @@ class HeadSimulationTest {
     seeds(first, end).forEach(seed -> new HeadWorld(seed, calm).run());
   }
 
-  @Tag("seeds")
   @Test
   void aNodeAloneRefusesNobodyWhileNothingGoesWrong() {
     seeds(0, Math.ceilDiv(LIVES, 10)).forEach(seed -> new LoneHeadWorld(seed, true).run());
   }
 
-  @Tag("seeds")
   @Test
   void aNodeAloneKeepsItsPromisesWhateverHappensToIt() {
     seeds(0, LIVES).forEach(seed -> new LoneHeadWorld(seed, false).run());
   }
 
-  @Tag("seeds")
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void nobodyIsRefusedWhileNothingGoesWrong() {
     run(true, 0, Math.ceilDiv(LIVES, 10));
   }
 
-  @Tag("seeds")
   @Test
   void headsKeepTheirPromisesWhateverHappensToThem() {
     run(false, 0, LIVES);

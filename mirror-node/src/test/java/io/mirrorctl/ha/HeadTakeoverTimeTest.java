@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** How long a LUN has no master when that dies, by the clocks of a simulated cluster. */
-@Tag("proof")
+@Tag("slow")
 class HeadTakeoverTimeTest {
   private static final int LIVES = 10;
   private static final Duration LONG = Duration.ofMinutes(5);

@@ -15,9 +15,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** A test notices when a rule for commands that one head sends to the other is left out. */
 @ExtendWith(Silent.class)
-@Tag("safety")
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 class PlantedForwardingBugsTest {
   private static final String SCHEDULES = "scsi.CommandsBetweenHeadsTest#";
   private static final String THIRD_NODE =

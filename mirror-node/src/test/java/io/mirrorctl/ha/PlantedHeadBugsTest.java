@@ -18,9 +18,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** The simulation of heads notices when a step of the protocol is left out. */
 @ExtendWith(Silent.class)
-@Tag("safety")
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 class PlantedHeadBugsTest {
   /** In so many lives each bug shows; the rarest does in one of twenty. */
   private static final int MOST_LIVES = 100;

@@ -32,10 +32,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Nested;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-@Tag("safety")
 class SharedGateTest {
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
   private static final ModeSettings SAVED = new ModeSettings(false, true);

@@ -23,7 +23,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Hosts that attach an array by different nodes of its cluster. */
-@Tag("safety")
 class AttachedClientsTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
@@ -75,7 +74,7 @@ class AttachedClientsTest {
     attach(a, H1, false).close();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aHostGoesOnByAnotherNodeWhenItsNodeHasSurelyEnded() throws Exception {
     try (NbdDevice lost = attach(a, H1, false)) {

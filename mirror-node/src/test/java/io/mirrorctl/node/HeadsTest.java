@@ -47,7 +47,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Nodes of a cluster that serve its iSCSI targets, one at a time, as initiators see them. */
-@Tag("safety")
 class HeadsTest {
   private static final String TARGET = IscsiHosts.TARGET;
 
@@ -184,7 +183,7 @@ class HeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noTwoHeadsServeAtATime() throws Exception {
     Host a = head();
@@ -214,7 +213,7 @@ class HeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void nbdClientsOfANodeThatWasAwayCannotWriteToALun() throws Exception {
     Host a = head();
@@ -257,7 +256,7 @@ class HeadsTest {
         .isInstanceOf(InterruptedIOException.class);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void aHeadThatLeavesItsClusterFailsNoCommand(boolean shutdown) throws Exception {

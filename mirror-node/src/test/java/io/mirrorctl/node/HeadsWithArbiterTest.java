@@ -19,8 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two heads that do not reach each other any more, and an arbiter that has one of them go on. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class HeadsWithArbiterTest {
   @TempDir private Path directory;
 

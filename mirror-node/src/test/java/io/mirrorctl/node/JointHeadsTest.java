@@ -25,7 +25,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes of a cluster that serve a target at the same time, as initiators see them. */
-@Tag("safety")
 class JointHeadsTest {
   private static final String TARGET = IscsiHosts.TARGET;
 
@@ -71,7 +70,7 @@ class JointHeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aTargetOfTheConfigurationIsServedByAllNodesAndStaysWhenOneDies() throws Exception {
     var wanted =
@@ -100,7 +99,7 @@ class JointHeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aHeadWhosePortIsTakenServesOnceItIsFree() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {

@@ -30,8 +30,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** What becomes of a LUN that two nodes serve together, when one of them or both lose something. */
-@Tag("proof")
-@Tag("safety")
+@Tag("slow")
 class JointOutcomesTest {
   private static final String UNAVAILABLE = "status 2, sense 2/040c";
 

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two arrays have one name, each on another node of a cluster. */
-@Tag("proof")
+@Tag("slow")
 class NamesakesTest {
   @TempDir private Path directory;
 

@@ -33,7 +33,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** No NBD client of any node can write to an array that is a LUN. */
-@Tag("safety")
 class NbdWritersTest {
   private static final String TARGET = IscsiHosts.TARGET;
   private static final int ROUNDS = 5;
@@ -107,7 +106,7 @@ class NbdWritersTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void anArrayBecomesALunOnceNobodyWritesOnAnotherNode(Served served) throws Exception {
@@ -128,7 +127,7 @@ class NbdWritersTest {
     awaitWritable();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void whoComesAtTheSameMomentAsALunCanOnlyReadOrKeepsItAway(Served served) throws Exception {
@@ -157,7 +156,7 @@ class NbdWritersTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void aWriterOfADeadNodeIsInNobodysWay(Served served) throws Exception {

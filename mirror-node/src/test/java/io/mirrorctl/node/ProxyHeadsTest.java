@@ -60,7 +60,7 @@ class ProxyHeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theLastArrayIsNotStoppedUnderInitiatorsOfTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {
@@ -82,7 +82,7 @@ class ProxyHeadsTest {
     return host.node.<HeadsStatus>ask(new NodeRequest.Heads()).link();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aThirdHeadWaitsUntilOneOfTheTwoDies() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {

@@ -39,7 +39,7 @@ class ReleasedProgramTest {
     throw new AssertionError("no method " + method);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"Embedder", "Engine"})
   void itsSourceIsAccepted(String program) throws Exception {

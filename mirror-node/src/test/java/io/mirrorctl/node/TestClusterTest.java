@@ -45,7 +45,7 @@ class TestClusterTest {
   }
 
   /** All at once, as each of them takes the others a session to notice. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theOthersGoOnWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {
     try (TestCluster cluster =

@@ -19,13 +19,12 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class HeadsOverZooKeeperTest {
   private static final UUID ARRAY = new UUID(3, 4);
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
   private static final ModeSettings DESCRIPTORS = new ModeSettings(true, false);
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoDiesInTheMidstOfAChangeLeavesTheOldRecordAndOthersGoOn(@TempDir Path directory)
       throws Exception {

@@ -45,7 +45,6 @@ class HostileInitiatorsTest {
     LOG.setLevel(null);
   }
 
-  @Tag("seeds")
   @Test
   void manyStreams() throws Exception {
     run(Seeds.count(3_000));

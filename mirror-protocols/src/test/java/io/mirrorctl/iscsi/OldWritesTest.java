@@ -20,7 +20,6 @@ import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -28,7 +27,6 @@ import org.junit.jupiter.api.Timeout;
  * A write that waited somewhere while its initiator gave the connection up does not take effect
  * behind newer ones, which came by another.
  */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class OldWritesTest {
   private static final int SECTOR = 512;

@@ -29,14 +29,12 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** {@link OldWritesTest} for writes that another head, the master, carries out. */
 @Timeout(GiveUp.SECONDS)
-@Tag("safety")
 class ProxiedOldWritesTest {
   private static final int SECTOR = 512;
   private static final int COUNTS = 3;

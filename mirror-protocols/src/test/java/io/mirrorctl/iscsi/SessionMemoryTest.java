@@ -121,7 +121,7 @@ class SessionMemoryTest {
   }
 
   /** What they send unasked has a place, too. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noWriteIsRefusedAsOthersHaveTheMemory() throws Exception {
     byte[] data = new byte[32 * MEBIBYTE];

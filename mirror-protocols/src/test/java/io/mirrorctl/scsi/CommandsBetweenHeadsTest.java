@@ -24,7 +24,6 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -33,7 +32,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * has the range of block 5.
  */
 @ExtendWith(Silent.class)
-@Tag("safety")
 class CommandsBetweenHeadsTest {
   private static final int BLOCK = MemoryDisk.BLOCK;
   private static final String WRITE = "2a 00 00000005 00 0001 00";

@@ -93,7 +93,7 @@ class LastChangesTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whomTheyConcernHearsOfThemAndNobodyElse(@TempDir Path directory) throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));

@@ -16,11 +16,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** What {@link LunState} promises, of one head or of two. */
-@Tag("safety")
 public abstract class LunStateContract {
   private static final Reservations REGISTERED =
       new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());

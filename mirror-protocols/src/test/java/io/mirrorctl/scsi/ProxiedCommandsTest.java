@@ -39,7 +39,6 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Two heads of a unit: what comes to the second one the first one carries out. */
-@Tag("safety")
 class ProxiedCommandsTest {
   private static final int BLOCK = 512;
   private static final String WRITE_ONE = "2a 00 00000005 00 0001 00";
@@ -324,7 +323,7 @@ class ProxiedCommandsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatBeganTogetherEndsWhenTheLinkBreaks() {
     wire.hold();
@@ -401,7 +400,7 @@ class ProxiedCommandsTest {
     assertThat(Initiator.bytes(atMaster.run(READ_ONE))).isEqualTo(filled(BLOCK, 0));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBrokenLinkIsTriedAgainExceptForWhatMustNotBeRepeated() {
     wire.hold(); // nobody knows what becomes of them

@@ -19,11 +19,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6) as initiators use them. */
-@Tag("safety")
 class ReserveTest {
   private static final String READY = "00 00000000 00";
   private static final String READ = "28 00 00000000 00 0001 00";

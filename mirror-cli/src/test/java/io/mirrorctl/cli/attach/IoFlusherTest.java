@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("proof")
+@Tag("slow")
 class IoFlusherTest {
   /** {@code PF_MEMALLOC_NOIO} among the kernel's flags of a task, which {@code /proc} shows. */
   private static final long NO_IO = 0x80000;

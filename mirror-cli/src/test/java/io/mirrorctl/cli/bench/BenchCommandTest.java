@@ -12,7 +12,7 @@ import tools.jackson.databind.JsonNode;
 class BenchCommandTest {
   @TempDir Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void everyLoadIsGivenToBothAndNoFileIsLeft() {
     var run = Cli.run("bench", "--json", "--dir", directory, "--size=16M", "--time=20ms");

@@ -72,7 +72,7 @@ class AdviceTest {
     done("add", "m", small, "--wait");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitmapThatHasTooManyChunksGetsLargerOnes() throws IOException {
     List<Path> disks = rig.mirror();

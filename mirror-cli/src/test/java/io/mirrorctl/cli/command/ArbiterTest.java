@@ -40,7 +40,7 @@ class ArbiterTest {
     return node.done("nodes", "--json").json();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theNodeThatMayStayKeepsTheArrayAndTheOtherReturnsWhenItMay() throws Exception {
     Files.createFile(directory.resolve("may-n1"));

@@ -71,7 +71,7 @@ class CompletionTest {
     assertThat(calls()).startsWith("1 completion-words arrays\n");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDiskIsOneOfThatArray() throws Exception {
     assertThat(complete("remove", "vol0", "/")).containsExactly("/srv/a\\ b.img", "/srv/c.img");
@@ -124,7 +124,7 @@ class CompletionTest {
     assertThat(directory.resolve("calls")).doesNotExist();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theWordsAreThoseTheNodeKnows() throws Exception {
     try (NodeRig rig = NodeRig.start(directory)) {

@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What operators see and do while a real initiator, QEMU's, uses a LUN. */
-@Tag("proof")
+@Tag("slow")
 @Timeout(GiveUp.SECONDS)
 class ConnectedInitiatorTest {
   private static final String DISKS = "iqn.2026-01.com.example:disks";

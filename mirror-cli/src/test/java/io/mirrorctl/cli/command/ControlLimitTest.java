@@ -22,7 +22,7 @@ class ControlLimitTest {
 
   @TempDir Path directory;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void oneMoreIsToldWhyItIsRefusedAndServedLater() throws Exception {
     List<SocketChannel> monitors = new ArrayList<>();

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Nodes with fence commands whose ZooKeeper is away for longer than their sessions last. */
-@Tag("proof")
+@Tag("slow")
 class OutageTest {
   @TempDir Path directory;
   private final int port = FreePorts.next();

@@ -31,7 +31,7 @@ class PrintedCommandsTest {
     return texts.stream().mapToLong(text -> PrintedCommand.in(text).size()).sum();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatTheProgramPrintsCanBeTyped() throws IOException {
     List<PrintedText> texts = PrintedText.ofSources();

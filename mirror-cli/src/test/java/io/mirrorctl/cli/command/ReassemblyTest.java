@@ -121,7 +121,7 @@ class ReassemblyTest {
     assertThat(read(returns)).isEqualTo(filled((byte) 2));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void itComesBackWithADiskThatTheOthersHaveTakenBack() throws Exception {
     Path away = cutOffFromTheOnlyDiskInUse();

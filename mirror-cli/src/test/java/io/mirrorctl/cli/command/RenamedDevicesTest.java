@@ -23,14 +23,12 @@ import java.util.Map;
 import java.util.Optional;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** A boot gives all block devices other names, and each array has its own disks again. */
-@Tag("safety")
 class RenamedDevicesTest {
   private static final int SECTOR_BYTES = 512;
 

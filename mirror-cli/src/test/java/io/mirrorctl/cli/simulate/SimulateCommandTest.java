@@ -7,7 +7,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class SimulateCommandTest {
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void itTellsWhatHasBeenSimulated() {
     Cli.Run run = Cli.run("simulate", "--seed", 3, "--seeds", 3, "--json");
@@ -18,7 +18,7 @@ class SimulateCommandTest {
     assertThat(run.json().get("finding").isNull()).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLifeCanBeFollowed() {
     Cli.Run run = Cli.run("simulate", "--profile", "nodes", "--seed", 1, "--trace");

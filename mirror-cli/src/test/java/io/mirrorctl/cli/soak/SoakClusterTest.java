@@ -15,7 +15,7 @@ class SoakClusterTest {
   @TempDir Path directory;
 
   /** That is what a soak looks for, not trouble of its own. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatDoesNotStartAgainIsAViolation() throws IOException {
     var nameless =

@@ -72,7 +72,7 @@ class AccessInterleavingsTest {
     assertThat(Schedules.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aWriterThatLooksBeforeItIsCountedIsFound() {
     var t6 =
@@ -130,7 +130,7 @@ class AccessInterleavingsTest {
     assertThat(Schedules.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aRequestThatOvertakesOneThatWaitsIsFound() {
     var overtaking =

@@ -220,7 +220,7 @@ class AssembledBitsTest {
     assertThat(header(reopen(after).get(0), 0).isStale()).isFalse();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitmapLostIsNotTakenForACleanOneAfterACrashWhileItIsRewritten() throws Exception {
     boolean crashed = true;

@@ -98,7 +98,7 @@ class BitmapChangeTest {
   /**
    * One member tells of the old kind and the other of the new one, or their slots are half done.
    */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
   void aCrashAtAnyOperationOfTheStopLeavesOneOfBothKindsAndEveryBit(BitmapKind kind)

@@ -41,50 +41,50 @@ class ChecksumCrashTest {
   }
 
   /** C8. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void afterPartsOfBlocksAndTrims() throws IOException {
     search("PART STOP", "WRITE_0 STOP TRIM SWEEP STORE CHECK");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileAPageIsWrittenAgainThroughAnotherChunk() throws IOException {
     search("WRITE_4 SWEEP WRITE_0 STORE SWEEP");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileTheChunksOfACrashAreCopied() throws IOException {
     search("WRITE_4 DIE COPY SWEEP FILL");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileChecksumsGoAndCome() throws IOException {
     search("OFF WRITE_0 SWEEP ON FILL");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileTheArrayShrinksAndGrows() throws IOException {
     search("SHRINK WRITE_0 SWEEP GROW FILL");
   }
 
   /** The member misses a mark and a page whose chunk is clean, so no copy of data comes there. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileAMemberReturns() throws IOException {
     search("WRITE_0 SWEEP FAIL WRITE_4 STORE READD COPY SWEEP STORE");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileADiskIsReplaced() throws IOException {
     search("WRITE_0 SWEEP REPLACE STORE COPY STORE");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whileOneNodeUsesAClusteredBitmap() throws IOException {
     search(BitmapKind.CLUSTERED, "WRITE_0 SWEEP DIE FILL");

@@ -27,13 +27,13 @@ class CrashPointsTest {
     System.out.printf("bitmap %s, up to %d operations: %s%n", kind, operations, search.figures());
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void everyPromiseIsKeptAfterAPowerCutAtAnyPointOfTwoOperations() throws IOException {
     searchAll(BitmapKind.INTERNAL, 2);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void everyPromiseIsKeptWhateverTheBitmap(BitmapKind kind) throws IOException {
@@ -141,7 +141,7 @@ class CrashPointsTest {
     assertThatThrownBy(() -> search.judge(List.of(workload))).hasMessageContaining(complaint);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitThatIsNotDurableBeforeItsDataIsFound() throws IOException {
     assertFound(
@@ -151,27 +151,27 @@ class CrashPointsTest {
         Operation.WRITE_0);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anUpdateThatIsNotDurableOnAllMembersIsFound() throws IOException {
     assertFound(
         "sector 3", onlyOn("disk1", notDurable(CrashPointsTest::isData)), Operation.UPDATE_0);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFlushLeftOutBeforeABitIsClearedIsFound() throws IOException {
     assertFound(
         "differ in chunk 0", CrashPointsTest::withoutFlush, Operation.WRITE_0, Operation.REST);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDurableWriteThatIsDurableOnOneMemberOnlyIsFound() throws IOException {
     assertFound("sector 3", onlyOn("disk1", notDurable(CrashPointsTest::isData)), Operation.FUA_0);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFlushOfOneMemberOnlyIsFound() throws IOException {
     assertFound(
@@ -181,7 +181,7 @@ class CrashPointsTest {
         Operation.FLUSH);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSuperblockThatTheFirstMemberHasLaterThanTheSecondIsFound() throws IOException {
     assertFound(
@@ -190,7 +190,7 @@ class CrashPointsTest {
         Operation.STOP);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLossThatIsNotRecordedBeforeTheNextWriteIsFound() throws IOException {
     assertFound(
@@ -201,7 +201,7 @@ class CrashPointsTest {
         Operation.WRITE_0);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitThatIsClearedWhileAMemberIsTakenBackIsFound() throws IOException {
     AtomicBoolean filling = new AtomicBoolean();

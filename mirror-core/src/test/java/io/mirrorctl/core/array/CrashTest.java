@@ -35,7 +35,6 @@ class CrashTest {
   }
 
   /** R24: a flush does not reach every member. */
-  @Tag("seeds")
   @ParameterizedTest
   @EnumSource
   void everyPromiseIsKeptAfterACrashAtAnyMoment(CrashRun.End end) {
@@ -43,7 +42,6 @@ class CrashTest {
   }
 
   /** I13 and I14, beside clients' threads. */
-  @Tag("seeds")
   @ParameterizedTest
   @EnumSource
   void noGoodDataAreCalledWrongBeforeOrAfterACrash(CrashRun.End end) {
@@ -61,7 +59,6 @@ class CrashTest {
     runAll(LongStream.range(1000, 21_000), end);
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aDiskThatIsPutBackToAnOlderStateOfTheSameLifeIsFilledAgain(BitmapKind kind) {
@@ -96,14 +93,14 @@ class CrashTest {
     return complaint(BitmapKind.INTERNAL, end, 1000, disk -> new TraceLiar(disk, lie), true);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void anOlderStateWithoutATraceIsNoticed(CrashRun.End end) {
     assertThat(complaintOfOlderDisk(end, _ -> Trace.NONE)).isPresent();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void aCopyFromTheOlderStateIsNoticed(CrashRun.End end) {
@@ -118,7 +115,7 @@ class CrashTest {
   }
 
   /** By a read from the older disk, if one comes before the disks are compared. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void bitsThatAreClearedWithoutATraceAreNoticed(CrashRun.End end) {
@@ -127,14 +124,14 @@ class CrashTest {
   }
 
   /** R24. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFlushThatIsLeftOutIsNoticed() {
     assertThat(complaint(BitmapKind.INTERNAL, 100, disk -> new LazyDisk(disk, false, _ -> true)))
         .isPresent();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitThatIsNotDurableBeforeItsDataIsNoticed() {
     assertThat(
@@ -145,7 +142,7 @@ class CrashTest {
         .hasValueSatisfying(message -> assertThat(message).contains("differ in chunk"));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDurableWriteThatIsNotIsNoticed() {
     assertThat(

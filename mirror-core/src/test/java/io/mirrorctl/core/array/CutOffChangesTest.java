@@ -134,7 +134,7 @@ class CutOffChangesTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void twoStartsAreCutOff() throws Exception {
     for (BitmapKind kind : List.of(BitmapKind.INTERNAL, BitmapKind.CLUSTERED)) {

@@ -134,7 +134,7 @@ class DiskManagementTest {
 
   // ---- recovery
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void recoveryGoesOnWhereItWasAfterAStopAndAfterACrash(BitmapKind kind) throws Exception {

@@ -33,7 +33,7 @@ class EveryOperationFaultTest {
     failEverywhere(failure, times, kind, target);
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({
     "MEDIUM, 1, INTERNAL, 1",

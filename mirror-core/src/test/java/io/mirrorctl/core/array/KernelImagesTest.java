@@ -24,7 +24,6 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Set;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -93,7 +92,6 @@ class KernelImagesTest {
     return active;
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("images")
   void isReadOnlyAsTheKernelReadsIt(KernelFixture fixture) throws Exception {
@@ -106,7 +104,6 @@ class KernelImagesTest {
     }
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("images")
   void onlyDirtyChunksAreCopiedAndTheMembersAreEqualAfterwards(KernelFixture fixture)

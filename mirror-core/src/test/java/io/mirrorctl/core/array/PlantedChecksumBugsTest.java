@@ -15,8 +15,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Bugs of the checksums, each put into the product's source, and the test that has to find it. */
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedChecksumBugsTest {
   private static final String UNTRUE = "I13: among";

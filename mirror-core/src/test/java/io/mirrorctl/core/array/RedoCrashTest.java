@@ -107,7 +107,7 @@ class RedoCrashTest {
     live(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theSameWithoutAMember() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
@@ -119,14 +119,14 @@ class RedoCrashTest {
     live(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatIsWrittenBehindItIsNotUndone() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC PLAIN");
   }
 
   /** What is given back is given back again after a crash, and never what clients have by then. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
   void theAreaCanBeGivenBackAfterEveryCut(BitmapKind kind) throws IOException {
@@ -180,14 +180,14 @@ class RedoCrashTest {
         .hasMessageContaining(complaint);
   }
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void dataThatIsNotKeptBeforeItIsInPlaceIsFound() {
     assertFound(
         "beside that of the first", notDurable(length -> length > 4096), Guest.STRANGER, "ATOMIC");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anEntryThatIsNotVoidBeforeTheRangeGoesIsFound() {
     assertFound(
@@ -197,7 +197,7 @@ class RedoCrashTest {
         "ATOMIC PLAIN");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anEntryThatIsFinishedThoughAnotherProgramHadTheArrayIsFound() {
     assertFound(

@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 class ScarceMemoryTest {
   private static final int REQUEST = 4 << 20;
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noDiskIsFailedForWantOfMemory() throws Exception {
     Process process =

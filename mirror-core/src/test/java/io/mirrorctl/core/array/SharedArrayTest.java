@@ -282,7 +282,7 @@ class SharedArrayTest {
   }
 
   /** R6: three members, two of them failing and coming back in every order. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noOrderOfFailuresAndReturnsLosesAWrite() throws Exception {
     List<List<Integer>> orders = new ArrayList<>();

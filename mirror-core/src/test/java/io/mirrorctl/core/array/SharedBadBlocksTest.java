@@ -127,7 +127,7 @@ class SharedBadBlocksTest {
   }
 
   /** At each of its requests to a disk; the others go on, or the power goes everywhere. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void whereverItsWriterDiesAllReadTheSame(boolean powerGoes) throws Exception {

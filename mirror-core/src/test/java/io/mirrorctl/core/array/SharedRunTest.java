@@ -15,7 +15,6 @@ class SharedRunTest {
   }
 
   /** A15. As mdadm's test 01r1fail. */
-  @Tag("seeds")
   @Test
   void nothingIsLostAndNoReadGoesBackWhateverNodesAndMembersDo() {
     runAll(Seeds.of(150));

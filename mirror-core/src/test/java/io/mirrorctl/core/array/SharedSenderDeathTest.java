@@ -52,7 +52,7 @@ class SharedSenderDeathTest {
    * R13: a sender dies half-way, and superblocks with equal events list different members. Tried at
    * each step between the first HOLD and the last RESUME. Also R3, I5, I11.
    */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whenASenderDiesAtAnyStepTheOthersAgree() throws Exception {
     for (Change change : Change.values()) {

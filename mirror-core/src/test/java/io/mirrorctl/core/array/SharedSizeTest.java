@@ -206,7 +206,7 @@ class SharedSizeTest {
   }
 
   /** All hosts lose power: what the disks tell has to be enough. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void whenAllDieAtAnyOperationTheDisksTellOneOfBothSizesAndEveryBit(boolean grows)

@@ -58,13 +58,13 @@ class TakeoverPointsTest {
     killEverywhere(1);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void everyPromiseIsKeptWhenBothLosePower() throws Exception {
     cutPowerEverywhere(1);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void everyPromiseIsKeptWhenBothLosePowerWhileBothWrite() throws Exception {
     PowerBack powerBack = new PowerBack(BitmapKind.CLUSTERED);
@@ -102,7 +102,7 @@ class TakeoverPointsTest {
     };
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void bitsThatNobodyTakesOverAreFound() throws Exception {
     List<DiskImage> created = TakeoverRun.created();

@@ -25,7 +25,6 @@ class BitmapCrashTest {
   private static final int OPERATIONS = 1200;
   private static final int RUNS = 25;
 
-  @Tag("seeds")
   @Test
   void noPowerCutLeavesMembersThatDifferWithoutABit() {
     Draw.times(Seeds.count(80), BitmapCrashTest::run);
@@ -79,7 +78,7 @@ class BitmapCrashTest {
   }
 
   /** R5. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFlushLeftOutBeforeBitsAreClearedIsNoticed() {
     assertNoticed(seed ->
@@ -90,7 +89,7 @@ class BitmapCrashTest {
   }
 
   /** A1. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void bitsClearedWhileAMemberIsMissingAreNoticed() {
     assertNoticed(seed ->
@@ -106,7 +105,7 @@ class BitmapCrashTest {
   }
 
   /** R5. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anOlderImageThatLandsLastIsNoticed() {
     assertNoticed(seed ->
@@ -126,7 +125,7 @@ class BitmapCrashTest {
         });
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void bitsThatAreNotDurableWhenTheStorageReturnsAreNoticed() {
     assertNoticed(seed ->
@@ -143,7 +142,7 @@ class BitmapCrashTest {
   }
 
   /** A3. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFailedWriteThatEndsAsAGoodOneIsNoticed() {
     assertNoticed(seed ->
@@ -155,7 +154,7 @@ class BitmapCrashTest {
         });
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void eventsClearedThatStaysBehindTheClearedBitsIsNoticed() {
     assertNoticed(seed ->

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** The write-intent bitmap under every schedule of two writers and the sweep. */
-@Tag("proof")
+@Tag("slow")
 class BitmapInterleavingsTest {
   private static final SectorRange FIRST = new SectorRange(0, 8);
   private static final SectorRange BOTH = new SectorRange(0, 16);

@@ -69,7 +69,7 @@ class LargeBitmapTest {
     assertThat(bitmap.nextNeeded(0)).isEmpty();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aBitmapThatIsAllDirtyTakesLessThan48MiBAndNextToNothingWhenItIsCleanAgain()
       throws IOException {

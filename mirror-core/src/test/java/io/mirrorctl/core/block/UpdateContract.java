@@ -10,11 +10,9 @@ import java.util.Random;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** What every device promises that offers {@link BlockDevice#update}. */
-@Tag("safety")
 public abstract class UpdateContract extends BlockDeviceContract {
   private static final BlockDevice.Update NOT_ASKED =
       _ -> {

@@ -3,7 +3,6 @@ package io.mirrorctl.core.format;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.SectorRange;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -48,7 +47,6 @@ class ClaimAreaTest {
     return KernelFixture.some();
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("fixtures")
   void onClusteredMembersOfLinuxThePlaceIsThereAndHoldsNothing(KernelFixture fixture)

@@ -9,13 +9,11 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 
 /** Every field of every image made by a Linux kernel, against what is written about them. */
-@Tag("safety")
 class KernelImageTest {
 
   record Member(KernelFixture fixture, int index) {
@@ -35,7 +33,6 @@ class KernelImageTest {
                 .map(i -> new Member(fixture, i)));
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("members")
   void everySuperblockFieldIsAsTheFactsSay(Member member) throws IOException {
@@ -80,7 +77,6 @@ class KernelImageTest {
     assertThat(texts(found)).isEqualTo(texts(facts, "bitmaps", "pad3"));
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("members")
   void everyBitmapSlotIsAsTheFactsSay(Member member) throws IOException {
@@ -117,7 +113,6 @@ class KernelImageTest {
     }
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("members")
   void whatIsEncodedAgainIsTheSameByteForByte(Member member) throws IOException {

@@ -19,7 +19,6 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.zip.CRC32;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -68,7 +67,6 @@ class LaterOwnerTest {
     return KernelFixture.some();
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("kernelFixtures")
   void membersThatLinuxWroteAreTheirArrays(KernelFixture fixture) throws IOException {

@@ -24,7 +24,6 @@ import org.junit.jupiter.api.Timeout;
  * little memory. A failure names seed and number, and {@code -Dfuzz.seed=S -Dfuzz.number=N} runs
  * that one alone.
  */
-@Tag("safety")
 class MetadataFuzzTest {
   /** Reading all headers of the most slots there may be stays below it. */
   private static final long MOST_ALLOCATED = 1 << 20;
@@ -77,7 +76,6 @@ class MetadataFuzzTest {
   }
 
   /** A9. */
-  @Tag("seeds")
   @Test
   @Timeout(value = 5, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void mutatedMembersEndInAValue() {

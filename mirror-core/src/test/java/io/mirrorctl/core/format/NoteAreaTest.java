@@ -11,10 +11,8 @@ import java.util.List;
 import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.random.RandomGenerator;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-@Tag("safety")
 class NoteAreaTest {
   private static final UUID ARRAY = new UUID(1, 2);
   private static final NoteArea AREA = NoteArea.of(Samples.clustered(), List.of()).orElseThrow();

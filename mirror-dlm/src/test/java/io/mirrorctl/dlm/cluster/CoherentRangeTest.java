@@ -262,7 +262,7 @@ class CoherentRangeTest {
     assertThat(visited(bytes)).isEqualTo(Visit.LAST);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
     PlantedBug bug =

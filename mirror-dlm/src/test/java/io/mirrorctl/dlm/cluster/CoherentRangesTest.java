@@ -131,7 +131,7 @@ class CoherentRangesTest {
   }
 
   /** R22. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void requestsOfSeveralNodesToTheSameBlocksNeverMix() throws Exception {
     try (var rig = rig(4)) {
@@ -216,7 +216,7 @@ class CoherentRangesTest {
     return first;
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatKeepsToItsRangesAsksTheServersNothing() throws Exception {
     try (var rig = rig(4)) {
@@ -258,7 +258,7 @@ class CoherentRangesTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeStopsAlthoughARequestWaitsForARangeOfAnother() throws Exception {
     try (var rig = rig(4)) {

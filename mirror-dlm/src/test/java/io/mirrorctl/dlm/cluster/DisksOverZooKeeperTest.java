@@ -55,7 +55,7 @@ class DisksOverZooKeeperTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDiskTakesThePlaceOfOneThatWasRemovedWhileBothNodesWrite() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
@@ -127,7 +127,7 @@ class DisksOverZooKeeperTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anAdderThatDiesWhileItWaitsLeavesNothingBehind() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
@@ -200,7 +200,7 @@ class DisksOverZooKeeperTest {
   }
 
   /** What was closed with a disk that was removed must not keep a dead node from being buried. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDeathAfterARemovalIsTakenOver() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

@@ -94,7 +94,7 @@ class ForeignClaimTest {
   }
 
   /** Each host has a clone of the virtual machine's disks, say, instead of the disks. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aCopyOfAMemberIsNotTakenForTheDiskThatOthersUse() throws Exception {
     try (var rig = rig()) {
@@ -116,7 +116,7 @@ class ForeignClaimTest {
   }
 
   /** A copy has the claims of those who were there when it was made. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void norIsACopyThatWasMadeWhileTheyUsedIt() throws Exception {
     try (var rig = rig()) {
@@ -151,7 +151,7 @@ class ForeignClaimTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void nodesThatWereKilledKeepAnotherEnsembleOutUntilItIsForced() throws Exception {
     try (var rig = rig();
@@ -241,7 +241,7 @@ class ForeignClaimTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aClusterThatWasSilentAndIsBackFindsTheArrayTakenAndHalts() throws Exception {
     try (var rig = rig();

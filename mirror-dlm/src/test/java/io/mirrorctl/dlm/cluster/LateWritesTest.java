@@ -70,7 +70,7 @@ class LateWritesTest {
   }
 
   /** R7. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void whereTheDataMayDifferIsCopiedAgainWhenTheNodeIsBack(boolean onReader) throws Exception {
@@ -138,7 +138,7 @@ class LateWritesTest {
     return asked.get();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSlotThatAnotherNodeHasByNowIsWrittenOnceMoreByItsNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -217,7 +217,7 @@ class LateWritesTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoComesBackAloneAfterALateWriteOfABitmapCopiesEverything() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

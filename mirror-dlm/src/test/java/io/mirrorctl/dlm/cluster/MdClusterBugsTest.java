@@ -35,7 +35,7 @@ class MdClusterBugsTest {
    * A12: a resync, a local command and a message wait for each other, by two locks in opposite
    * order. As mdadm's test 23rdev-lifetime.
    */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void a12WhoCopiesAndRemovesADiskWhileAnotherNodeChangesTheMembersDoesNotHang() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {
@@ -85,7 +85,7 @@ class MdClusterBugsTest {
   }
 
   /** A17: assembling takes a cluster-wide lock, and nodes are fenced because they wait for it. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void a17NodesThatWaitLongToAssembleAreNotPutOutForIt() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

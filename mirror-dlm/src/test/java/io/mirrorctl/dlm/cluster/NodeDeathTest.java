@@ -53,7 +53,7 @@ class NodeDeathTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void twoThatDieAtOnceAreTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -112,7 +112,7 @@ class NodeDeathTest {
   }
 
   /** R13. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aChangeThatItsNodeDidNotLiveToEndIsEndedByAnother() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -158,7 +158,7 @@ class NodeDeathTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatADeadNodeWasCopyingStaysClosedUntilItIsTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -204,7 +204,7 @@ class NodeDeathTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatJoinsWhileAnotherIsDeadWaitsForTheTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

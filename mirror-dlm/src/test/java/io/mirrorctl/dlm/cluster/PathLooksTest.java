@@ -64,7 +64,7 @@ class PathLooksTest {
   }
 
   /** The request that is repeated may be the reason. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatFailsWithDisksThatAreAwayForAMomentIsNotRepeatedForEver() {
     PathLooks looks = looks();

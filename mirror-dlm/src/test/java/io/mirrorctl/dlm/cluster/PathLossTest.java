@@ -144,7 +144,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoReachesNoMemberAtAllLeaves() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -163,7 +163,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoLosesItsOnlyInSyncMemberLeavesToo() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -180,7 +180,7 @@ class PathLossTest {
   }
 
   /** The others tell their own clients only. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoLeavesKnowsOfALossThatNoFlushHasTold() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -204,7 +204,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aloneNobodyLeaves() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -222,7 +222,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoCannotFollowAChangeGivesUpTheArrayAndNotTheCluster() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
@@ -240,7 +240,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoeverChangesTheMembersLooksWhetherItReachesTheOthersFirst() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {
@@ -258,7 +258,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aPathThatHangsAtTheOneWhoIsAskedCountsAsLostAndEjectsNobody() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -410,7 +410,7 @@ class PathLossTest {
   }
 
   /** I10: what it wrote last is on the other member only, and has been read there. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aMemberThatIsFilledHasWhatANodeWroteThatLeftForTheLossOfIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -452,7 +452,7 @@ class PathLossTest {
   }
 
   /** Else it would lack the write, and a read would give older data than one before. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aMemberIsNotInSyncWhileANodeIsOnItsWayOutWhoseWriteHasMissedIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -490,7 +490,7 @@ class PathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aResyncThatLosesAPathIsDoneByAnotherNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

@@ -35,7 +35,6 @@ class SharedArrayStormTest {
   @TempDir private Path directory;
 
   /** A12. */
-  @Tag("seeds")
   @Test
   void nothingAcknowledgedIsLost() throws Exception {
     run(Duration.ofSeconds(Long.getLong("mirrorctl.storm.seconds", Math.max(3, Seeds.count(32)))));

@@ -73,7 +73,7 @@ class ShortPathLossTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whereOneDiskStaysAwayAndAnotherIsBackClientsAreToldToTryAgain() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

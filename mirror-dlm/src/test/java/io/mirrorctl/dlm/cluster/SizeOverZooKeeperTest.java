@@ -78,7 +78,7 @@ class SizeOverZooKeeperTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSizeThatItsNodeDidNotLiveToSetIsTheSameForAllOthers() throws Exception {
     try (ClusterRig rig = ClusterRig.start(directory, 4)) {

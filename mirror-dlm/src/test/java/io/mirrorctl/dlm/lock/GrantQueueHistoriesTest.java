@@ -28,7 +28,6 @@ class GrantQueueHistoriesTest {
   private static final Optional<Long> ONE =
       Optional.ofNullable(Long.getLong("mirrorctl.lock.history"));
 
-  @Tag("seeds")
   @Test
   void historiesAreThoseOfTheModel() {
     all(Seeds.of(40_000));
@@ -46,7 +45,7 @@ class GrantQueueHistoriesTest {
         .forEach(seed -> new History(seed, (ours, _) -> ours).run());
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aRuleThatIsLeftOutIsNoticed() {
     // conversions that wait are forgotten as soon as anything else happens

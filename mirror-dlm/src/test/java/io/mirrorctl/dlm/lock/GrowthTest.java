@@ -96,7 +96,7 @@ class GrowthTest {
     assertThat(stores.get(1).watches).isEqualTo(1);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLockTakesAFewKilobytesWithAllThatIsKnownOfIt() {
     RigNode a = rig.member();

@@ -52,13 +52,12 @@ class LockSimulationTest {
   }
 
   /** R12. */
-  @Tag("seeds")
   @Test
   void everyPromiseIsKept() {
     all(Seeds.of(1_500));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void aBugThatIsPlantedIsFound(Saboteur.Bug bug) {

@@ -12,7 +12,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** A lockspace that lives for years; {@code -Dmirrorctl.lock.seed=SEED} replays one life. */
-@Tag("extra")
+@Tag("slow")
 class LongLivesTest {
   @Test
   void thousandsOfNodesAndLocksLeaveNothingBehind() {
@@ -22,7 +22,6 @@ class LongLivesTest {
     assertThat(life.records()).isLessThan(300);
   }
 
-  @Tag("seeds")
   @Test
   void noPromiseIsBrokenByRemovals() {
     Seeds.of(300)
@@ -33,7 +32,6 @@ class LongLivesTest {
                 .isEmpty());
   }
 
-  @Tag("proof")
   @ParameterizedTest
   @EnumSource
   void aBugThatIsPlantedInRemovalsIsFound(BadSweep.Bug bug) {

@@ -32,7 +32,7 @@ import org.junit.jupiter.api.io.TempDir;
  *
  * <p>{@code -Dmirrorctl.lock.seconds=N} says how long the faults go on.
  */
-@Tag("extra")
+@Tag("slow")
 class RealNodesTest {
   private static final Duration PATIENCE = GiveUp.AFTER;
   private static final int PROCESSES = 3;

@@ -30,7 +30,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Members in several processes on three real servers. */
-@Tag("proof")
+@Tag("slow")
 class MembershipEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration PATIENCE = GiveUp.AFTER;

@@ -32,7 +32,6 @@ class MembershipSimulationTest {
   }
 
   /** R1, R2. */
-  @Tag("seeds")
   @Test
   void inEveryRunTheMembershipKeepsItsPromises() {
     Long one = Long.getLong("membership.seed");
@@ -43,13 +42,11 @@ class MembershipSimulationTest {
     }
   }
 
-  @Tag("seeds")
   @Test
   void alsoWhereNodesLoseEachOther() {
     Seeds.of(100).forEach(seed -> new MemberWorld(seed, true).run());
   }
 
-  @Tag("seeds")
   @Test
   void nobodyWhoLivesIsFencedAfterAnOutageAndWhoDiedIs() {
     Seeds.of(150).forEach(seed -> new OutageWorld(seed).run());

@@ -90,7 +90,7 @@ class RefusedJoinTest {
     assertThat(refused.text()).contains("znode /ours/cluster exists and is not ours");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void serversThatAreAwayForAllOfTheTimeAreNamedWithTheirReason() {
     server.close();

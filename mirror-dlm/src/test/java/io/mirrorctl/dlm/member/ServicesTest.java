@@ -570,7 +570,7 @@ class ServicesTest {
     assertThat(one.ioRuns() && two.ioRuns()).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void sixteenNodesGoThroughARegroupTogether() {
     List<SimulatedMember> all = new ArrayList<>();

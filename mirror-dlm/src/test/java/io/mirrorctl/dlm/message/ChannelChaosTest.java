@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Real nodes that all send at once, while one after the other fails at some commit and the next
  * incarnation of it joins. {@code -Dmessage.seconds=N} says how long.
  */
-@Tag("proof")
+@Tag("slow")
 class ChannelChaosTest {
   private static final Duration PATIENCE = GiveUp.AFTER;
   private static final int NODES = 4;

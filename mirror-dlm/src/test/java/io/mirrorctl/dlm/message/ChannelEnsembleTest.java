@@ -36,7 +36,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Broadcasts of nodes with real memberships on three real servers, with the sender, a receiver or a
  * joiner failing at every step of the exchange.
  */
-@Tag("proof")
+@Tag("slow")
 class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);

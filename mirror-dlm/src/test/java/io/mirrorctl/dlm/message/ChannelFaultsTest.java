@@ -154,7 +154,6 @@ class ChannelFaultsTest {
     return ((Begun.Open) world.done(node.channel.begin().outcome())).transaction();
   }
 
-  @Tag("seeds")
   @Test
   void anythingMayHappenToAnybodyAtAnyTime() {
     anythingHappens(seeds(Seeds.count(3000)));
@@ -260,7 +259,7 @@ class ChannelFaultsTest {
    * A11: sender and receivers deadlock when they convert {@code message}, as in the first version
    * of md-cluster: down to CR, up to EX.
    */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void theDeadlockOfTheOriginalIsFound() {
     var world = new PlainWorld(1, ChannelFaultsTest::original);

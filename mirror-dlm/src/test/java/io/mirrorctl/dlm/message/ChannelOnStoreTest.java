@@ -64,7 +64,7 @@ class ChannelOnStoreTest {
     return world;
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aFailingStoreDelaysOrEndsANodeAndTheOthersAgree() {
     for (long seed : ChannelFaultsTest.seeds(4)) {
@@ -94,7 +94,6 @@ class ChannelOnStoreTest {
     }
   }
 
-  @Tag("seeds")
   @Test
   void anythingMayHappenToAnybodyAndItsStoreAtAnyTime() {
     anythingHappens(ChannelFaultsTest.seeds(Seeds.count(250)));

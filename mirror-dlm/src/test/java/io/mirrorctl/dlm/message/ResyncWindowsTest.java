@@ -9,7 +9,6 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.SplittableRandom;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class ResyncWindowsTest {
@@ -42,7 +41,6 @@ class ResyncWindowsTest {
         .withMessageContaining("beyond");
   }
 
-  @Tag("seeds")
   @Test
   void theMaskCoversWhatIsCopiedAndNoGranuleInWhichNothingIs() {
     long seed = Long.getLong("message.seed", System.nanoTime());

@@ -13,7 +13,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Every order in which the steps of three nodes can come. */
-@Tag("proof")
+@Tag("slow")
 class StateSearchTest {
   /** More than any way to rest has. */
   private static final int ALL = 1000;

@@ -104,7 +104,7 @@ class CutWayLifeTest {
     allServeWhenTheWaysAreBack();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void noNodeGivesUpWhileTheServerIsAwayForAll() {
     List<ClusterArray> arrays =

@@ -18,8 +18,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives in which nodes lose each other find what breaks the arbitration. */
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedArbitrationBugsTest {
   private static final int SEEDS = 200;

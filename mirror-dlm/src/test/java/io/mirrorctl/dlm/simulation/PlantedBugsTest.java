@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-@Tag("proof")
+@Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedBugsTest {
   /** Of each profile, in which a bug is looked for anew. */
@@ -65,7 +65,6 @@ class PlantedBugsTest {
     }
   }
 
-  @Tag("seeds")
   @Test
   void theSimulationFindsAllThatItHasFound() throws Exception {
     Scoreboard scoreboard = Scoreboard.read();

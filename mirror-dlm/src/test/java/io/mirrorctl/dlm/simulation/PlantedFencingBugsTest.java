@@ -18,8 +18,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives of the membership alone find what lets a death count that no agent has confirmed. */
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedFencingBugsTest {
   private static final int SEEDS = 600;

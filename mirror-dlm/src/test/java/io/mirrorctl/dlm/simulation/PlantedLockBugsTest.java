@@ -17,8 +17,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives of a lockspace find what is wrong with locks that stay with their node. */
-@Tag("proof")
-@Tag("seeds")
+@Tag("slow")
 class PlantedLockBugsTest {
   private static final int SEEDS = 2000;
 

@@ -60,7 +60,7 @@ class ReservedDiskLifeTest {
         .with("core/block/" + file, right, wrong);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {

@@ -145,7 +145,7 @@ class SectorHistoryTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void itFindsAnOrderWhereThereIsOneAndNoneElse(boolean losesPower) {

@@ -20,7 +20,6 @@ class SystemSimulationTest {
     return SystemSimulation.run(Profile.of(seed), seed);
   }
 
-  @Tag("seeds")
   @Test
   void nothingIsLost() {
     nothingIsLost(1, Seeds.count(SEEDS));
@@ -48,8 +47,7 @@ class SystemSimulationTest {
         });
   }
 
-  @Tag("seeds")
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aSeedHasTheSameLifeWhateverRunsBeforeAndBesideIt() {
     int last = Seeds.count(40) - 1;

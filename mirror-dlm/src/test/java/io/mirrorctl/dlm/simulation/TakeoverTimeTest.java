@@ -10,7 +10,6 @@ import java.time.Duration;
 import java.util.List;
 import java.util.function.BooleanSupplier;
 import java.util.stream.LongStream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -28,7 +27,6 @@ class TakeoverTimeTest {
     return Seeds.of(8);
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("seeds")
   void theyAreTakenOverWithinTwoSessions(long seed) throws IOException {

@@ -259,7 +259,7 @@ class ConnectingTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aServerThatLetsOnlyUsersInSaysSo(@TempDir Path data) throws Exception {
     try (var strict =

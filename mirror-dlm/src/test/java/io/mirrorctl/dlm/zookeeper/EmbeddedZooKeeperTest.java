@@ -52,7 +52,7 @@ class EmbeddedZooKeeperTest {
     return new Op.Create(path, Bytes.utf8("kept"), Op.Life.PERSISTENT);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whatWasAnsweredIsThereAfterTheProcessWasKilled() throws Exception {
     try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {
@@ -84,7 +84,7 @@ class EmbeddedZooKeeperTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDirectoryIsUsedByOneProcessAtATime() throws Exception {
     try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {

@@ -67,7 +67,7 @@ class OverloadedServerTest {
     return store.commit(List.of(new Op.Create(path, Bytes.EMPTY, Op.Life.PERSISTENT)));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void readsAreAskedAgain() {
     assertThat(answered(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);

@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** An ensemble of one server, which another one replaces by dynamic reconfiguration. */
-@Tag("proof")
+@Tag("slow")
 class ReplacedServersTest {
   @TempDir Path directory;
   private final Sessions sessions = new Sessions();

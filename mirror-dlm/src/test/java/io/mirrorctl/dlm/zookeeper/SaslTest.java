@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Logins by SASL, with DIGEST-MD5. */
-@Tag("proof")
+@Tag("slow")
 class SaslTest {
   private static final String JAAS = "java.security.auth.login.config";
 

@@ -22,7 +22,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** ZooKeeper over TLS as docs/security.md says, from making the keys to a node's session. */
-@Tag("proof")
+@Tag("slow")
 class SecurityPageTest {
   private static final Path PAGE = Path.of("../docs/security.md");
 

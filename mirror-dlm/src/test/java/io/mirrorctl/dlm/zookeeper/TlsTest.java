@@ -99,7 +99,7 @@ class TlsTest {
     assertThat(store.read("/n").join()).isPresent();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aServerThatIsNotTrustedIsNamed() {
     connect();
@@ -112,7 +112,7 @@ class TlsTest {
         .contains("no authority in " + strangerTrust + " has signed its certificate");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void distrustOfAFewIsAWantOfTheOthers() {
     connect();
@@ -121,7 +121,7 @@ class TlsTest {
     assertThat(refusal(Kind.UNREACHABLE, two)).contains("TLS failed").contains("refused");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aServerOfAnotherNameIsNotTrusted() {
     connect();
@@ -131,7 +131,7 @@ class TlsTest {
         .contains("localhost");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aClientWithoutTheRightCertificateIsToldThatTlsFailed() {
     connect();
@@ -148,7 +148,7 @@ class TlsTest {
         .contains("refuses our certificate");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aClientWithoutTlsIsAskedWhetherItWantsIt() {
     connect();

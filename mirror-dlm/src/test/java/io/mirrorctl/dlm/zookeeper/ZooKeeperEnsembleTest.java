@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The store where only several servers can show it. */
-@Tag("proof")
+@Tag("slow")
 class ZooKeeperEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration SESSION = Duration.ofSeconds(10);

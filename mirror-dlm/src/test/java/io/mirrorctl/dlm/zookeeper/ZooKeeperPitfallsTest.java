@@ -55,7 +55,7 @@ import org.junit.jupiter.api.io.TempDir;
  *   <li>Z12: recipes fail when connections do. None is used.
  * </ul>
  */
-@Tag("proof")
+@Tag("slow")
 class ZooKeeperPitfallsTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration PATIENCE = GiveUp.AFTER;

@@ -124,7 +124,7 @@ class NamesForYearsTest {
         : Optional.empty();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNumberNeverGoesToAnotherWhileItsNodeMayNeedIt() {
     for (long seed = 0; seed < 50; seed++) {
@@ -132,7 +132,7 @@ class NamesForYearsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource(names = "NONE", mode = EnumSource.Mode.EXCLUDE)
   void aBugThatIsPlantedIsFound(Bug bug) {

@@ -39,7 +39,6 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class NodeNumberAssignmentTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
@@ -121,7 +120,7 @@ class NodeNumberAssignmentTest {
     assertThat(claim("other", 9)).as("an operator chooses among them").isEqualTo(9);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void thousandsOfNamesHaveANumberOneAfterTheOther() throws IOException {
     for (int life = 0; life < 2_000; life++) {
@@ -217,7 +216,7 @@ class NodeNumberAssignmentTest {
         config, ClusterMembership.newSelf(config), Env.system(), _ -> {}, () -> false);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoseNumberWentToAnotherWhileItWaitedToJoinLeavesAndIsNotFencedByTheOthersName()
       throws Exception {

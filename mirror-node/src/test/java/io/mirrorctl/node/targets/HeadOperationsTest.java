@@ -75,7 +75,7 @@ class HeadOperationsTest extends SeveralNodes {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
     try (var here = new JointNode(server, 1)) {
@@ -99,7 +99,7 @@ class HeadOperationsTest extends SeveralNodes {
     return asked.joint.status(Map.of()).luns().stream().map(HeadsStatus.Lun::preferred).toList();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLunPrefersWhomItIsToldAndNobodyWhoIsForgotten() throws Exception {
     try (var there = new JointNode(server, 2)) {

@@ -21,7 +21,6 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Heads that serve a LUN together, when its record is removed from ZooKeeper. */
-@Tag("safety")
 class LostRecordsTest extends SeveralNodes {
 
   private static String state(JointNode node) {
@@ -112,7 +111,7 @@ class LostRecordsTest extends SeveralNodes {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLunIsRefusedOnceItsRecordIsRemovedAsTheHeadDiesThatAloneKnewIt() throws Exception {
     try (var node = new JointNode(server, 1);

@@ -13,10 +13,8 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.random.RandomGenerator.SplittableGenerator;
 import java.util.stream.IntStream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-@Tag("safety")
 class LunNumbersTest {
   private static final String HOST = "iqn.1993-08.org.debian:01:host";
 
@@ -57,7 +55,6 @@ class LunNumbersTest {
   }
 
   /** Hosts keep disks open that they have seen, until they log out. */
-  @Tag("seeds")
   @Test
   void noHostEverReachesAnotherArrayThanItMeans() {
     for (int seed = 0; seed < Seeds.count(50); seed++) {

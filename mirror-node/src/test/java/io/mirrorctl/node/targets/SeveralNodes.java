@@ -11,11 +11,9 @@ import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.io.TempDir;
 
 /** What tests of nodes in a cluster need; each test has a ZooKeeper server of its own. */
-@Tag("safety")
 abstract class SeveralNodes {
 
   static final String A = "iqn.2026-01.com.example:a";

@@ -59,7 +59,7 @@ class SingleTargetsTest extends SeveralNodes {
     return node.targets.known().list().getFirst().luns().getLast().state();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aLunWhoseRecordIsLostIsRefusedUntilAnOperatorAcceptsThat() throws Exception {
     try (var node = head(2)) {
@@ -87,7 +87,7 @@ class SingleTargetsTest extends SeveralNodes {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aRecordThatIsRemovedWhileTheHeadRunsIsWrittenAgain() throws Exception {
     try (var node = head(2)) {
@@ -100,7 +100,7 @@ class SingleTargetsTest extends SeveralNodes {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aRecordThatWasBroughtBackCountsAlsoIfAnOperatorHasGivenItUp() throws Exception {
     try (var node = head(2)) {

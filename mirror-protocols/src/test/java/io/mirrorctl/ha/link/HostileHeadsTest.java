@@ -94,7 +94,7 @@ class HostileHeadsTest {
   }
 
   /** What all heads of one release say alike, and those of others may not. */
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({
     "interlink, 2, 1",
@@ -168,7 +168,7 @@ class HostileHeadsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void eachThingInWhichHeadsDifferIsRefusedByName() throws IOException {
     Hello expected = Hello.of(TestHead.peer(2), TestHead.TERMS);
@@ -181,7 +181,7 @@ class HostileHeadsTest {
     assertThat(head.told).isEmpty();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void garbageBehindAGoodCertificateIsRefused() throws IOException {
     for (int seed = 0; seed < 20; seed++) {
@@ -223,7 +223,7 @@ class HostileHeadsTest {
     return transport;
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoSaysNothingMoreIsDropped() throws IOException {
     List<Transport> halfOpen = List.of(dialWithCertificate(), dialAndSayHello());

@@ -40,7 +40,7 @@ class InterlinkFlapsTest {
 
   @TempDir Path dir;
 
-  @Tag("extra")
+  @Tag("slow")
   @Test
   void nothingIsLeftOfTenLinks() throws Exception {
     flap(10);

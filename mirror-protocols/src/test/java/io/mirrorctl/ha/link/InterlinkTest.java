@@ -146,7 +146,7 @@ class InterlinkTest {
   }
 
   /** Each writer that it holds would keep the other head from hearing anything for a while. */
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aDiskThatHoldsEachWriterHoldsOnlyOneReader() {
     keepConnected();

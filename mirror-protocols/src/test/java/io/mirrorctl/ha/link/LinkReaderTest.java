@@ -110,7 +110,7 @@ class LinkReaderTest implements LinkReader.Source {
     assertThat(ends).as("ends").isOne();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',

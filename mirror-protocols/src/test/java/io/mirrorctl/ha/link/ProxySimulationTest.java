@@ -74,7 +74,7 @@ class ProxySimulationTest {
     return new Sought(bug.with(file, right, wrong), seed);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("bugs")
   void aMissingRuleIsNoticed(Sought sought) throws Exception {

@@ -36,13 +36,11 @@ import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** One node has a disk server cut the session that another node has lost (invariant P4). */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class CutSessionsTest {
   private static final int BLOCK = 512;

@@ -27,13 +27,11 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A client that loses its way to a disk server, and has it back, though neither has ended. */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class LostWayTest {
   private static final int BLOCK = 512;

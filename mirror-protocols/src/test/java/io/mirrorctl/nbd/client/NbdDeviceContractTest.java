@@ -69,7 +69,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverFourConnectionsToNbdkit extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -79,7 +79,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverQemuNbdByTcp extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -90,7 +90,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverTheQemuStorageDaemon extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -99,7 +99,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverAServerWithSimpleRepliesOnly extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -113,7 +113,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverAServerThatSendsChunksOutOfOrder extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -140,7 +140,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class ByTransfersToNbdkit extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {
@@ -150,7 +150,7 @@ class NbdDeviceContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverThreeConnectionsToOurOwnServer extends OverAServer {
     @Override
     protected BlockDevice open() throws Exception {

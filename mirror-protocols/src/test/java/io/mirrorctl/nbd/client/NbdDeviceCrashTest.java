@@ -35,7 +35,6 @@ import org.junit.jupiter.api.io.TempDir;
  * Servers die at random moments under random requests of several threads. What was answered is read
  * back; if it was not flushed, it may be missing, but only when a loss was reported.
  */
-@Tag("safety")
 class NbdDeviceCrashTest {
   private static final int BLOCK = 512;
   private static final int WORKERS = 4;

@@ -27,13 +27,11 @@ import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** A device of a shared array on a disk server: fences, and what a lost connection means. */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceFencingTest {
   private static final int BLOCK = 512;

@@ -11,11 +11,9 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.nbd.Nbd;
 import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** What a server gets of a node that stands still in the middle of a request. */
-@Tag("safety")
 class NbdDeviceLeaseTest extends FakeServerSetup {
   private final Lease lease = new Lease();
 

@@ -18,7 +18,6 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** A loss of answered writes is reported exactly when there can be one. */
-@Tag("safety")
 class NbdDeviceLossTest extends FakeServerSetup {
   private void dropAndNotice() throws Exception {
     int before = server.accepted();

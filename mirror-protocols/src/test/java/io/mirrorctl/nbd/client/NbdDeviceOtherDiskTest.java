@@ -31,7 +31,6 @@ import java.util.concurrent.CountDownLatch;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -39,7 +38,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** When the connection is back, another disk is served at its address. */
-@Tag("safety")
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class NbdDeviceOtherDiskTest {
   private static final int BLOCK = 512;

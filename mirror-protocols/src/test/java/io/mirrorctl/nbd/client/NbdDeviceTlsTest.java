@@ -124,7 +124,7 @@ class NbdDeviceTlsTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void qemuNbdIsSpokenToWithAClientCertificate() throws Exception {
     server =

@@ -32,7 +32,7 @@ class NbdTransferContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverThreeConnectionsToOurOwnServer extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
@@ -52,7 +52,7 @@ class NbdTransferContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverNbdkitWithTls extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
@@ -64,7 +64,7 @@ class NbdTransferContractTest {
   }
 
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverQemuNbdByTcp extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {
@@ -80,7 +80,7 @@ class NbdTransferContractTest {
 
   /** Where each durable write is followed by a flush. */
   @Nested
-  @Tag("proof")
+  @Tag("slow")
   class OverAServerWithSimpleRepliesOnly extends TransferContract {
     @Override
     protected BlockDevice open() throws Exception {

@@ -516,7 +516,7 @@ class ReplyReaderTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void everyDamagedStreamMeansTheSameToTheModel() {
     int broken = 0;

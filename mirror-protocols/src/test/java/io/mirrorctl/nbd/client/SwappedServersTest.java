@@ -19,14 +19,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Two arrays have a disk each on a server, and the servers come back in each other's places. */
-@Tag("safety")
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SwappedServersTest {
   private static final int BYTES = 4096;

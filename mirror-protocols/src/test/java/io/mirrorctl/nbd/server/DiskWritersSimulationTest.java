@@ -39,7 +39,6 @@ import org.junit.jupiter.api.Timeout;
  * come, write, fail members, leave and die by chance, and no acknowledged write is lost. With a
  * rule of the servers left out one is.
  */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class DiskWritersSimulationTest {
   private static final int LIVES = 200;
@@ -61,7 +60,6 @@ class DiskWritersSimulationTest {
     BACK_AS_IF_NOTHING_WAS
   }
 
-  @Tag("seeds")
   @Test
   void noAcknowledgedWriteIsLost() throws Exception {
     for (int seed = 0; seed < Seeds.count(LIVES); seed++) {
@@ -69,19 +67,19 @@ class DiskWritersSimulationTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aWriteIsLostIfSeveralMayWrite() throws Exception {
     assertThat(findsSomething(Rules.NO_RULE)).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aWriteIsLostIfTheLastOneOfTheDeadIsNotWaitedFor() throws Exception {
     assertThat(findsSomething(Rules.OVER_WHEN_THE_CLIENT_IS)).isTrue();
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aWriteIsLostIfWhoWasAwayGoesOn() throws Exception {
     assertThat(findsSomething(Rules.BACK_AS_IF_NOTHING_WAS)).isTrue();

@@ -36,13 +36,11 @@ import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** One client at a time writes to the disk of a disk server, if it is no node of a cluster. */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class DiskWritersTest {
   private static final int BLOCK = 512;

@@ -55,7 +55,6 @@ class HostileClientsTest {
     LOG.setLevel(null);
   }
 
-  @Tag("seeds")
   @Test
   @Timeout(GiveUp.SECONDS)
   void manyStreams() throws Exception {
@@ -69,7 +68,6 @@ class HostileClientsTest {
     run(1_000_000);
   }
 
-  @Tag("seeds")
   @Test
   @Timeout(GiveUp.SECONDS)
   void manyStreamsWhereTlsShouldBegin(@TempDir Path directory) throws Exception {

@@ -29,13 +29,11 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Who may use the disk of a disk server, and that nothing of a fenced node gets there. */
-@Tag("safety")
 @Timeout(GiveUp.SECONDS)
 class NodeFencesTest {
   private static final int BLOCK = 512;

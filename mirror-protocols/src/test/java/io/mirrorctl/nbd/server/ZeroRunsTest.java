@@ -7,7 +7,6 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Random;
 import java.util.stream.LongStream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -43,7 +42,6 @@ class ZeroRunsTest {
     return Seeds.of(200);
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("seeds")
   void runsCoverEverythingOnceAndHolesAreZero(long seed) {

@@ -318,7 +318,7 @@ class ChecksumCommandsTest {
     assertThat(ended(2, Cli.run(words)).err()).contains(why);
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void otherNodesSeeChecksumsBeingMadeAndKeepThemFromMoving() throws Exception {
     ended(0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));

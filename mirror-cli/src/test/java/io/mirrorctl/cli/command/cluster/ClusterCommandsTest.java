@@ -210,7 +210,7 @@ class ClusterCommandsTest {
     assertThat(Cli.run("help").out()).contains("nodes  ").doesNotContain("members  ");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anEjectedNodeTellsItsClientsAndComesBackAsANewIncarnation() throws Exception {
     assembleOnBoth();
@@ -251,7 +251,7 @@ class ClusterCommandsTest {
     soon().until(() -> two.run("status").out().contains("path-lost"));
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void anArrayComesBackWithTheDiskThatItLostWithItsNode() throws IOException {
     Path away = directory.resolve("away");

@@ -10,7 +10,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -26,7 +25,6 @@ class ExamineBitmapCommandTest {
     return KernelFixture.some();
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("fixtures")
   void everySlotOfTheKernelsBitmapsIsShown(KernelFixture fixture) throws IOException {

@@ -13,7 +13,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -55,7 +54,6 @@ class ExamineCommandTest {
     return KernelFixture.some();
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("fixtures")
   void aMemberOfTheKernelIsShownAsMdadmShowsIt(KernelFixture fixture) throws IOException {
@@ -76,7 +74,6 @@ class ExamineCommandTest {
     }
   }
 
-  @Tag("seeds")
   @ParameterizedTest
   @MethodSource("fixtures")
   void programsGetEveryFieldOfTheSuperblock(KernelFixture fixture) throws IOException {

@@ -172,7 +172,7 @@ class InsightCommandsTest {
     assertThat(ready.body()).contains("is not in cluster c: it has left");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void aNodeThatDiedCountsAsDownUntilItIsGivenUp() throws Exception {
     String name = two.node().name();
@@ -192,7 +192,7 @@ class InsightCommandsTest {
     assertThat(one.done("nodes").out()).containsPattern(name + " +left +20");
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void oneEjectionRemovesANodeThatDoesNotCountAsDeadYet() throws Exception {
     long killed = System.currentTimeMillis();

@@ -27,12 +27,10 @@ import java.util.OptionalLong;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Hosts that have an array attached and no connection, while it becomes one of several nodes. */
-@Tag("safety")
 class AttachedWhileSharedTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");

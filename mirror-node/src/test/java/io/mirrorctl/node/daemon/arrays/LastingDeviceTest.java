@@ -20,14 +20,12 @@ import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Writes that another node has carried out for this one. */
 @ExtendWith(Silent.class)
-@Tag("safety")
 class LastingDeviceTest {
   @TempDir private Path directory;
   private NodeArray first;

@@ -18,11 +18,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class SharedAttachLockTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");

@@ -13,11 +13,9 @@ import java.util.List;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-@Tag("safety")
 class SharedUsersLockTest {
   @TempDir Path directory;
   private final List<ArrayUser> nodes = new ArrayList<>();

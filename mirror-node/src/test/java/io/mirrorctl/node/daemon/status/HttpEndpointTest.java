@@ -292,7 +292,7 @@ class HttpEndpointTest {
     }
   }
 
-  @Tag("proof")
+  @Tag("slow")
   @Test
   void whoDoesNotFinishItsRequestIsCutOff() throws Exception {
     try (Socket slow = connect()) {

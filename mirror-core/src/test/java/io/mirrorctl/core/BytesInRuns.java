@@ -1,4 +1,4 @@
-package io.mirrorctl.verdict;
+package io.mirrorctl.core;
 
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
@@ -9,12 +9,11 @@ import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
- * Has tests that compare bytes print them as runs of equal ones, such as {@code bytes[4096: 512×01
- * 3584×00]}. {@link FailedTest} knows by this that data are wrong. JUnit finds this by itself, in
- * all modules.
+ * Prints bytes in assertion failures as runs of equal values, such as {@code bytes[4096: 512×01
+ * 3584×00]}. JUnit loads this extension automatically in all modules.
  */
 public final class BytesInRuns extends StandardRepresentation implements BeforeAllCallback {
-  private static final int MOST_RUNS = 32;
+  private static final int MAX_RUNS = 32;
 
   @Override
   public void beforeAll(ExtensionContext context) {
@@ -33,7 +32,7 @@ public final class BytesInRuns extends StandardRepresentation implements BeforeA
   private static String print(ByteBuffer bytes) {
     var text = new StringBuilder("bytes[").append(bytes.remaining()).append(':');
     for (int runs = 0; bytes.hasRemaining(); runs++) {
-      if (runs == MOST_RUNS) {
+      if (runs == MAX_RUNS) {
         return text.append(" ...]").toString();
       }
       byte value = bytes.get();
