@@ -1,49 +1,48 @@
 package io.mirrorctl.planted;
 
 import static com.google.common.base.Preconditions.checkState;
+import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.Seeds;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Optional;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /**
- * A bug to be put into the product's source, to see whether the simulation finds it.
+ * A deliberate bug, defined as patches to the product's source. Planting it shows whether a
+ * simulation ({@link SeedSearch}) or a test ({@link #assertFoundBy}) can detect such a bug.
  *
- * @param name short; one with a letter and a number also stands at tests that find the bug
- * @param what it does wrong
- * @param patches all of them together are the bug
- * @param harmless why no life can show it, if there is a reason
+ * @param name unique among all planted bugs
  */
-public record PlantedBug(String name, String what, List<Patch> patches, Optional<String> harmless) {
+public record PlantedBug(String name, List<Patch> patches) {
 
   /**
-   * A change of one class.
+   * A change to one class.
    *
-   * @param file below io/mirrorctl in the main sources of the module to which it belongs
-   * @param right what stands there; once, white space apart
-   * @param wrong what is put in its place
+   * @param file its path below io/mirrorctl in the main sources, without the extension
+   * @param right text that occurs exactly once in the file, ignoring differences in white space
+   * @param wrong the replacement
    */
   public record Patch(String file, String right, String wrong) {}
 
-  /** What did not hold in a life. */
-  public record Finding(String profile, long seed, String what) {}
+  /** Returns a bug that consists of one {@link Patch}. */
+  public static PlantedBug of(String name, String file, String right, String wrong) {
+    return new PlantedBug(name, List.of(new Patch(file, right, wrong)));
+  }
 
-  /** The same, with one more change. */
+  /** Returns this bug with one more patch. */
   public PlantedBug with(String file, String right, String wrong) {
     List<Patch> all =
         ImmutableList.<Patch>builder().addAll(patches).add(new Patch(file, right, wrong)).build();
-    return new PlantedBug(name, what, all, harmless);
+    return new PlantedBug(name, all);
   }
 
-  /** The same, with which nodes wait for ever: a life is over when they have for a while. */
+  /** Returns this bug with a shorter liveness timeout, so that a hang is detected sooner. */
   public PlantedBug hanging() {
     return with(
         "dlm/simulation/World",
@@ -51,17 +50,18 @@ public record PlantedBug(String name, String what, List<Patch> patches, Optional
         "PATIENCE = Duration.ofMinutes(3);");
   }
 
-  /** The same, of which no life can show anything. */
-  public PlantedBug harmlessAs(String reason) {
-    return new PlantedBug(name, what, patches, Optional.of(reason));
-  }
-
-  /** Whether this build looks for it. Either way, fails if the source has no place for it. */
-  public boolean isSought() throws IOException {
-    for (String file : files()) {
-      String _ = source(file);
-    }
-    return Seeds.has(name);
+  /**
+   * Asserts that a test fails when this bug is planted.
+   *
+   * @param test {@code package.Class#method}, relative to io.mirrorctl
+   * @param symptom text that the failure must contain
+   */
+  public void assertFoundBy(String test, String symptom)
+      throws IOException, ReflectiveOperationException {
+    assertThat(new PlantedClasses(this).failuresOf(test))
+        .as("failures of %s with the planted bug \"%s\"", test, name)
+        .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);
+    Detections.report(this, test);
   }
 
   /** The files that have the bug in them. */

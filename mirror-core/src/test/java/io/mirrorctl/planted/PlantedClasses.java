@@ -7,15 +7,11 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.StringWriter;
-import java.lang.reflect.Constructor;
-import java.lang.reflect.InvocationTargetException;
-import java.lang.reflect.Method;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.function.BiFunction;
 import javax.tools.FileObject;
 import javax.tools.ForwardingJavaFileManager;
@@ -24,8 +20,12 @@ import javax.tools.JavaFileManager;
 import javax.tools.JavaFileObject;
 import javax.tools.SimpleJavaFileObject;
 import javax.tools.ToolProvider;
+import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
+import org.junit.platform.launcher.core.LauncherFactory;
+import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 
-/** The product's classes once more, one of them with a bug in it. */
+/** A class loader with its own copy of the product and the tests, in which a bug is planted. */
 public final class PlantedClasses extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
 
@@ -50,39 +50,30 @@ public final class PlantedClasses extends ClassLoader {
     planted = compile(bug);
   }
 
-  /**
-   * Runs lives of a kind, by a profile and a seed, with the bug; each gives what did not hold, null
-   * if all did.
-   */
-  public BiFunction<String, Long, String> lives(
+  /** Returns an instance of the simulation that runs the faulty classes. */
+  public BiFunction<String, Long, String> simulation(
       Class<? extends BiFunction<String, Long, String>> kind) throws ReflectiveOperationException {
     @SuppressWarnings("unchecked")
-    var lives =
+    var simulation =
         (BiFunction<String, Long, String>)
             loadClass(kind.getName()).getDeclaredConstructor().newInstance();
-    return lives;
+    return simulation;
   }
 
-  /**
-   * Runs one test with the bug, without methods before and after it.
-   *
-   * @param test {@code package.Class#method} below io.mirrorctl
-   * @return what it throws; empty if it passes
-   */
-  public Optional<String> failureOf(String test) throws ReflectiveOperationException {
+  /** Runs {@code package.Class#method} with the bug, and returns what it throws. */
+  List<String> failuresOf(String test) throws ClassNotFoundException {
     int hash = test.indexOf('#');
-    Class<?> kind = loadClass(PRODUCT + test.substring(0, hash));
-    Constructor<?> constructor = kind.getDeclaredConstructor();
-    Method method = kind.getDeclaredMethod(test.substring(hash + 1));
-    constructor.setAccessible(true);
-    method.setAccessible(true);
-    Object instance = constructor.newInstance();
-    try {
-      method.invoke(instance);
-      return Optional.empty();
-    } catch (InvocationTargetException e) {
-      return Optional.of(String.valueOf(e.getCause()));
-    }
+    Class<?> type = loadClass(PRODUCT + test.substring(0, hash));
+    var request =
+        LauncherDiscoveryRequestBuilder.request()
+            .selectors(DiscoverySelectors.selectMethod(type, test.substring(hash + 1)))
+            .build();
+    var results = new SummaryGeneratingListener();
+    LauncherFactory.create().execute(request, results);
+    checkState(results.getSummary().getTestsStartedCount() > 0, "%s did not run", test);
+    return results.getSummary().getFailures().stream()
+        .map(failure -> failure.getException().toString())
+        .toList();
   }
 
   private static Map<String, byte[]> compile(PlantedBug bug) throws IOException {

@@ -1,13 +1,8 @@
 package io.mirrorctl.ha;
 
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
 import java.util.List;
-import java.util.Optional;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -38,7 +33,7 @@ class PlantedForwardingBugsTest {
 
   private static Sought bug(
       String name, String file, String right, String wrong, String test, String shows) {
-    var bug = new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
+    var bug = PlantedBug.of(name, file, right, wrong);
     return new Sought(bug, test, shows);
   }
 
@@ -126,8 +121,6 @@ class PlantedForwardingBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Sought sought) throws Exception {
-    assumeTrue(sought.bug().isSought());
-    assertThat(new PlantedClasses(sought.bug()).failureOf(sought.test()))
-        .hasValueSatisfying(failure -> assertThat(failure).contains(sought.shows()));
+    sought.bug().assertFoundBy(sought.test(), sought.shows());
   }
 }

@@ -1,16 +1,9 @@
 package io.mirrorctl.ha;
 
-import static com.google.common.base.Strings.nullToEmpty;
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import java.util.Optional;
-import java.util.function.BiFunction;
-import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -21,7 +14,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 @Tag("slow")
 class PlantedHeadBugsTest {
   /** In so many lives each bug shows; the rarest does in one of twenty. */
-  private static final int MOST_LIVES = 100;
+  private static final int MAX_RUNS = 100;
 
   private static final String STATE = "scsi/LunState";
   private static final String GATE = "ha/SharedGate";
@@ -43,7 +36,7 @@ class PlantedHeadBugsTest {
 
   private static Sought bug(
       String name, String file, String right, String wrong, String profile, String shows) {
-    var bug = new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
+    var bug = PlantedBug.of(name, file, right, wrong);
     return new Sought(bug, profile, shows);
   }
 
@@ -54,12 +47,8 @@ class PlantedHeadBugsTest {
   }
 
   private static final PlantedBug OWN_MASTER =
-      new PlantedBug(
+      PlantedBug.of(
               "a head that hears nothing by the link takes itself for the master",
-              "",
-              List.of(),
-              Optional.empty())
-          .with(
               GROUPS,
               "boolean isMaster = now.master(roles, array).filter(head::equals).isPresent();",
               "boolean isMaster = linked ? now.master(roles, array).filter(head::equals).isPresent() : tag == own;")
@@ -223,12 +212,7 @@ class PlantedHeadBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Sought sought) throws Exception {
-    assumeTrue(sought.bug().isSought());
-    BiFunction<String, Long, String> lives = new PlantedClasses(sought.bug()).lives(HeadLife.class);
-
-    assertThat(LongStream.range(0, MOST_LIVES))
-        .as("lives that show: %s", sought.shows())
-        .anyMatch(
-            seed -> nullToEmpty(lives.apply(sought.profile(), seed)).contains(sought.shows()));
+    new SeedSearch(HeadLife.class, sought.profile(), MAX_RUNS)
+        .assertFinds(sought.bug(), sought.shows());
   }
 }

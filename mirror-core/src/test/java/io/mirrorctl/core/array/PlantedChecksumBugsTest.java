@@ -1,13 +1,7 @@
 package io.mirrorctl.core.array;
 
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
-import java.util.List;
-import java.util.Optional;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -28,13 +22,12 @@ class PlantedChecksumBugsTest {
   record Sought(PlantedBug bug, String test, String complaint) {
     @Override
     public String toString() {
-      return bug.name() + ": " + bug.what();
+      return bug.name();
     }
   }
 
   private static PlantedBug bug(String name, String what, String file, String right, String wrong) {
-    return new PlantedBug(name, what, List.of(), Optional.empty())
-        .with("core/" + file, right, wrong);
+    return PlantedBug.of(name + ": " + what, "core/" + file, right, wrong);
   }
 
   static Stream<Sought> ofOneNode() {
@@ -229,8 +222,6 @@ class PlantedChecksumBugsTest {
   @ParameterizedTest
   @MethodSource({"ofOneNode", "ofSeveralNodes"})
   void itsTestFindsTheBug(Sought sought) throws Exception {
-    assumeTrue(sought.bug().isSought());
-    assertThat(new PlantedClasses(sought.bug()).failureOf("core.array." + sought.test()))
-        .hasValueSatisfying(failure -> assertThat(failure).contains(sought.complaint()));
+    sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
   }
 }

@@ -15,7 +15,6 @@ import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
 import java.io.InterruptedIOException;
 import java.util.List;
 import java.util.Map;
@@ -266,14 +265,15 @@ class CoherentRangeTest {
   @Test
   void itIsNoticedIfOwnRequestsDoNotCount() throws Exception {
     PlantedBug bug =
-        new PlantedBug("points never fall", "", List.of(), Optional.empty())
-            .with(
-                "dlm/cluster/CoherentRange", "points = Math.max(0, points - pointsOf(bytes));", "");
+        PlantedBug.of(
+            "points never fall",
+            "dlm/cluster/CoherentRange",
+            "points = Math.max(0, points - pointsOf(bytes));",
+            "");
     String test =
         "dlm.cluster.CoherentRangeTest#anotherNodeIsServedHereUntilItUsesTheRangeMoreThanThisOne";
 
-    assertThat(new PlantedClasses(bug).failureOf(test))
-        .hasValueSatisfying(failure -> assertThat(failure).contains("LAST"));
+    bug.assertFoundBy(test, "LAST");
   }
 
   /** As a request for another node goes on when it is welcome. */

@@ -1,20 +1,14 @@
 package io.mirrorctl.dlm.simulation;
 
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.dlm.member.MemberLife;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import java.util.Objects;
-import java.util.Optional;
-import java.util.function.BiFunction;
-import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Lives in which nodes lose each other find what breaks the arbitration. */
@@ -23,28 +17,27 @@ import org.junit.jupiter.params.provider.MethodSource;
 class PlantedArbitrationBugsTest {
   private static final int SEEDS = 200;
 
-  /**
-   * A bug.
-   *
-   * @param name a word of what does not hold
-   */
-  private static PlantedBug bug(String name, String file, String right, String wrong) {
-    return new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
+  private static Arguments bug(
+      String name, String symptom, String file, String right, String wrong) {
+    return Arguments.of(PlantedBug.of(name, file, right, wrong), symptom);
   }
 
-  static List<PlantedBug> bugs() {
+  static List<Arguments> bugs() {
     return List.of(
         bug(
+            "mutual accusations are not arbitrated",
             "again",
             "dlm/member/Regroup",
             "now.arbitrate() && now.accusations().contains(new Accusation(of, by))",
             "now.arbitrate() && by.equals(of)"),
         bug(
+            "an accusation is not recorded",
             "report",
             "dlm/member/Regroup",
             "return now.accusedOf(kept(now, List.of(accusation), now.members()));",
             "return now;"),
         bug(
+            "a node ignores that it has lost an arbitration",
             "has lost",
             "dlm/member/ClusterMember",
             "Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())",
@@ -53,16 +46,7 @@ class PlantedArbitrationBugsTest {
 
   @ParameterizedTest
   @MethodSource("bugs")
-  void isFound(PlantedBug bug) throws Exception {
-    assumeTrue(bug.isSought());
-    BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
-
-    Optional<String> found =
-        LongStream.range(0, SEEDS)
-            .mapToObj(seed -> lives.apply(MemberLife.APART, seed))
-            .filter(Objects::nonNull)
-            .findFirst();
-
-    assertThat(found).hasValueSatisfying(what -> assertThat(what).contains(bug.name()));
+  void isFound(PlantedBug bug, String symptom) throws Exception {
+    new SeedSearch(MemberLife.class, MemberLife.APART, SEEDS).assertFinds(bug, symptom);
   }
 }

@@ -3,7 +3,6 @@ package io.mirrorctl.dlm.simulation;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * Bugs that lose data or hang, each a small change of the product's source. Names with a letter and
@@ -13,7 +12,7 @@ final class PlantedBugs {
   private PlantedBugs() {}
 
   static PlantedBug bug(String name, String what, String file, String right, String wrong) {
-    return new PlantedBug(name, what, List.of(), Optional.empty()).with(file, right, wrong);
+    return PlantedBug.of(name + ": " + what, file, right, wrong);
   }
 
   private static final List<PlantedBug> OF_THREADS =
@@ -77,8 +76,7 @@ final class PlantedBugs {
                   "dlm/cluster/ResyncTurns",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
-              .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
-              .harmlessAs("no harm for good: the turn that it waits for ends some time"),
+              .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", ""),
           bug(
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
@@ -86,13 +84,11 @@ final class PlantedBugs {
               "bitmap.rewriteAll(); storage.clear(slot, bitmap.header());",
               "storage.clear(slot, bitmap.header());"),
           bug(
-                  "T2",
-                  "the end of one node's window opens those of all",
-                  "core/array/SuspendList",
-                  "windows.remove(slot);",
-                  "windows.clear();")
-              .harmlessAs(
-                  "no harm alone: who else could copy is dead, and reaches no disk when its locks are given away"),
+              "T2",
+              "the end of one node's window opens those of all",
+              "core/array/SuspendList",
+              "windows.remove(slot);",
+              "windows.clear();"),
           bug(
                   "T3",
                   "a first chunk that is dirty is taken for none",
@@ -101,13 +97,11 @@ final class PlantedBugs {
                   "if (word + Long.numberOfTrailingZeros(left) > 0) { need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left)); }")
               .hanging(),
           bug(
-                  "T4",
-                  "what a dead node wrote into a value block counts",
-                  "dlm/lock/GrantQueue",
-                  "queue.value = queue.value.invalid();",
-                  "")
-              .harmlessAs(
-                  "no harm alone: who else could copy is dead, and reaches no disk when its locks are given away"),
+              "T4",
+              "what a dead node wrote into a value block counts",
+              "dlm/lock/GrantQueue",
+              "queue.value = queue.value.invalid();",
+              ""),
           bug(
               "T6",
               "a write that found no window is not counted as in flight",
@@ -175,13 +169,11 @@ final class PlantedBugs {
               "while (mine.ahead > 0) {",
               "while (mine.ahead > 99) {"),
           bug(
-                  "R10",
-                  "the repair of a read error does not keep other nodes' writes away",
-                  "core/array/ReadRepair",
-                  "permit.announce(List.of(ClusterPort.Window.of(range)));",
-                  "")
-              .harmlessAs(
-                  "a matter of milliseconds after a read error; `SharedCopyingTest.aReadErrorIsMendedBesideAnotherNodesWrites` finds it"),
+              "R10",
+              "the repair of a read error does not keep other nodes' writes away",
+              "core/array/ReadRepair",
+              "permit.announce(List.of(ClusterPort.Window.of(range)));",
+              ""),
           bug(
               "R11",
               "the last in-sync member is failed too",
@@ -203,13 +195,11 @@ final class PlantedBugs {
                   "")
               .hanging(),
           bug(
-                  "R14",
-                  "who does not answer a message is not put out",
-                  "dlm/message/Watchdog",
-                  "stop(); look(wait);",
-                  "stop();")
-              .harmlessAs(
-                  "no harm in lives, where everybody answers some time or loses its session"),
+              "R14",
+              "who does not answer a message is not put out",
+              "dlm/message/Watchdog",
+              "stop(); look(wait);",
+              "stop();"),
           bug(
               "R15",
               "who comes in does not ask what is copied",
@@ -224,13 +214,11 @@ final class PlantedBugs {
                   "")
               .hanging(),
           bug(
-                  "R19",
-                  "a repeated write goes only to members that did not have it",
-                  "core/array/MemberWrite",
-                  "done.clear();",
-                  "")
-              .harmlessAs(
-                  "too rare in lives; `SharedCopyingTest.aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt` finds it"),
+              "R19",
+              "a repeated write goes only to members that did not have it",
+              "core/array/MemberWrite",
+              "done.clear();",
+              ""),
           bug(
               "R24",
               "a flush does not reach every member",
@@ -268,29 +256,23 @@ final class PlantedBugs {
               "tell(new Resyncing(ResyncWindows.of(windows)));",
               ""),
           bug(
-                  "early",
-                  "members are filled while a dead node's bits are not known",
-                  "core/array/SyncWork",
-                  "boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet",
-                  "boolean tooEarly = false;")
-              .harmlessAs(
-                  "no harm alone: who fills a member reads the bits of all slots, also of the dead"),
+              "early",
+              "members are filled while a dead node's bits are not known",
+              "core/array/SyncWork",
+              "boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet",
+              "boolean tooEarly = false;"),
           bug(
-                  "deaths",
-                  "a member is in sync though a node died while it was filled",
-                  "core/array/SyncPass",
-                  "&& parts.cluster().deaths() == deaths;",
-                  ";")
-              .harmlessAs(
-                  "in one of a thousand lives; `SharedCrashTest.aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan` finds it"),
+              "deaths",
+              "a member is in sync though a node died while it was filled",
+              "core/array/SyncPass",
+              "&& parts.cluster().deaths() == deaths;",
+              ";"),
           bug(
-                  "dirty",
-                  "a member is in sync though chunks became dirty while it was filled",
-                  "core/array/SyncPass",
-                  "sameLegs(now) && bitmap.neededChunks() == 0",
-                  "sameLegs(now)")
-              .harmlessAs(
-                  "no harm alone: a write that missed a member, or a death, keeps it out as well"),
+              "dirty",
+              "a member is in sync though chunks became dirty while it was filled",
+              "core/array/SyncPass",
+              "sameLegs(now) && bitmap.neededChunks() == 0",
+              "sameLegs(now)"),
           bug(
               "copied",
               "a chunk whose copy failed counts as copied",
@@ -316,20 +298,17 @@ final class PlantedBugs {
               "proposed = vacant.filledIn(next).withEvents(events);",
               "proposed = vacant.filledIn(next).withEvents(events - 1);"),
           bug(
-                  "result",
-                  "what was read counts though the lease is over",
-                  "core/block/LeasedDevice",
-                  "device.read(offset, into); } finally { requests.returned(request); } lease.await();",
-                  "device.read(offset, into); } finally { requests.returned(request); }")
-              .harmlessAs("no harm alone: what it read was true when it asked, with a valid lease"),
+              "result",
+              "what was read counts though the lease is over",
+              "core/block/LeasedDevice",
+              "device.read(offset, into); } finally { requests.returned(request); } lease.await();",
+              "device.read(offset, into); } finally { requests.returned(request); }"),
           bug(
-                  "late",
-                  "writes that came back too late are forgotten",
-                  "core/block/LeasedDevice",
-                  "lease.late(name(), SectorRange.coveringBytes(offset, length));",
-                  "")
-              .harmlessAs(
-                  "no harm in lives, whose disks refuse who is out; `LeasedDeviceTest` finds it"),
+              "late",
+              "writes that came back too late are forgotten",
+              "core/block/LeasedDevice",
+              "lease.late(name(), SectorRange.coveringBytes(offset, length));",
+              ""),
           bug(
                   "grant",
                   "a lock is granted beside one that excludes it",
@@ -358,8 +337,7 @@ final class PlantedBugs {
               .with(
                   "dlm/cluster/DiskPaths",
                   "if (array.withLeftWrites().contains(number) && array.canDoWithout(Set.of(number))) {",
-                  "if (false) {")
-              .harmlessAs("too rare in lives; `HungDiskLifeTest` finds it"),
+                  "if (false) {"),
           bug(
               "kept",
               "a disk that a node had given up stays, and nobody waits for what is out there",
@@ -403,13 +381,11 @@ final class PlantedBugs {
               "rewrite(offset, length, update, durability(options));",
               "rewrite(offset, length, update, WriteOption.NONE);"),
           bug(
-                  "unknown",
-                  "who comes after a death writes where the dead may have copied",
-                  "dlm/cluster/ArrayJoin",
-                  "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
-                  "")
-              .harmlessAs(
-                  "no harm alone: who else could copy is dead, and reaches no disk when its locks are given away"));
+              "unknown",
+              "who comes after a death writes where the dead may have copied",
+              "dlm/cluster/ArrayJoin",
+              "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
+              ""));
 
   static final List<PlantedBug> ALL =
       ImmutableList.<PlantedBug>builder()

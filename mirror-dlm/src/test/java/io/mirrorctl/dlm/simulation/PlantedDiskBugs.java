@@ -27,13 +27,11 @@ final class PlantedDiskBugs {
               "if (!write.attempt(bad)) {",
               "if (bad.isEmpty()) {"),
           bug(
-                  "logged",
-                  "a write is acknowledged while the only members that have it log it as bad",
-                  "core/array/MemberWrite",
-                  "if (!overwritten.isEmpty()) {",
-                  "if (false) {")
-              .harmlessAs(
-                  "too rare in lives; `SharedLostSectorsTest.aWriteMendsALostSectorForAllNodes` finds it"),
+              "logged",
+              "a write is acknowledged while the only members that have it log it as bad",
+              "core/array/MemberWrite",
+              "if (!overwritten.isEmpty()) {",
+              "if (false) {"),
           bug(
               "half-known",
               "any disk of the array passes for the member",
@@ -47,11 +45,9 @@ final class PlantedDiskBugs {
               "if (used.isEmpty()) {",
               "if (used.isEmpty() || known.isPresent()) {"),
           bug(
-                  "others",
-                  "a disk passes that has all of this node's writes, and lacks those of others",
-                  "core/array/MemberProof",
-                  "closely && isShared ? onAll(member, geometry)",
-                  "!closely && isShared ? onAll(member, geometry)")
-              .harmlessAs(
-                  "no harm in lives, whose nodes all write; `SharedDisksTest.aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote` finds it"));
+              "others",
+              "a disk passes that has all of this node's writes, and lacks those of others",
+              "core/array/MemberProof",
+              "closely && isShared ? onAll(member, geometry)",
+              "!closely && isShared ? onAll(member, geometry)"));
 }

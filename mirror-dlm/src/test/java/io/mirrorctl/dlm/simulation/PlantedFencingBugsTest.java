@@ -1,17 +1,10 @@
 package io.mirrorctl.dlm.simulation;
 
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.core.Silent;
 import io.mirrorctl.dlm.member.MemberLife;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import java.util.Objects;
-import java.util.Optional;
-import java.util.function.BiFunction;
-import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -23,23 +16,19 @@ import org.junit.jupiter.params.provider.MethodSource;
 class PlantedFencingBugsTest {
   private static final int SEEDS = 600;
 
-  private static PlantedBug bug(String name, String file, String right, String wrong) {
-    return new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
-  }
-
   static List<PlantedBug> bugs() {
     return List.of(
-        bug(
+        PlantedBug.of(
             "a node without an agent says yes for all",
             "dlm/member/Deaths",
             "return !agent.isNone() || !fencing.isRequired();",
             "return true;"),
-        bug(
+        PlantedBug.of(
             "a node without an agent tells the others that the dead is fenced",
             "dlm/member/Deaths",
             "return !agent.isNone() && said.get(id) instanceof Said.Yes;",
             "return said.get(id) instanceof Said.Yes;"),
-        bug(
+        PlantedBug.of(
             "a node vouches for an earlier life whose I/O has not returned",
             "dlm/member/ClusterMember",
             "ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));",
@@ -49,22 +38,22 @@ class PlantedFencingBugsTest {
   /** Found where many are struck at once. */
   static List<PlantedBug> bugsOfOutages() {
     return List.of(
-        bug(
+        PlantedBug.of(
             "nobody gets the time to come back",
             "dlm/member/Deaths",
             "return RESPITE.minus(peers.sinceAway(id));",
             "return Duration.ZERO;"),
-        bug(
+        PlantedBug.of(
             "only who has just come gives others the time to come back",
             "dlm/member/Peers",
             ".anyMatch(other ->",
             ".limit(0).anyMatch(other ->"),
-        bug(
+        PlantedBug.of(
             "who comes back does not vouch for its earlier life",
             "dlm/member/Deaths",
             "if (hasAgentsYes(member.id()) || ended.contains(member.id())) {",
             "if (hasAgentsYes(member.id())) {"),
-        bug(
+        PlantedBug.of(
             "the dead are never fenced after an outage",
             "dlm/member/Deaths",
             "Duration left = respiteLeft(member);",
@@ -74,32 +63,13 @@ class PlantedFencingBugsTest {
   @ParameterizedTest
   @MethodSource("bugsOfOutages")
   void isFoundInAnOutage(PlantedBug bug) throws Exception {
-    assumeTrue(bug.isSought());
-    BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
-
-    Optional<String> found =
-        LongStream.range(0, SEEDS)
-            .mapToObj(seed -> lives.apply(MemberLife.OUTAGE, seed))
-            .filter(Objects::nonNull)
-            .findFirst();
-
-    assertThat(found)
-        .hasValueSatisfying(
-            what -> assertThat(what).containsAnyOf("fenced, which lives", "not all nodes"));
+    new SeedSearch(MemberLife.class, MemberLife.OUTAGE, SEEDS)
+        .assertFinds(bug, "fenced, which lives", "not all nodes");
   }
 
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
-    assumeTrue(bug.isSought());
-    BiFunction<String, Long, String> lives = new PlantedClasses(bug).lives(MemberLife.class);
-
-    Optional<String> found =
-        LongStream.range(0, SEEDS)
-            .mapToObj(seed -> lives.apply("", seed))
-            .filter(Objects::nonNull)
-            .findFirst();
-
-    assertThat(found).hasValueSatisfying(what -> assertThat(what).contains("fenced"));
+    new SeedSearch(MemberLife.class, "default", SEEDS).assertFinds(bug, "fenced");
   }
 }

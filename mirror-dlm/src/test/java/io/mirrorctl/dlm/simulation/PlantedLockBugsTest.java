@@ -1,17 +1,9 @@
 package io.mirrorctl.dlm.simulation;
 
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
-
 import io.mirrorctl.dlm.lock.LockLife;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import java.util.Optional;
-import java.util.OptionalLong;
-import java.util.function.BiFunction;
-import java.util.function.LongPredicate;
-import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -24,104 +16,79 @@ class PlantedLockBugsTest {
   /**
    * @param kind of the lives that find it
    * @param says what they say
-   * @param last seed of the life that found it last
    */
-  record Planted(PlantedBug bug, String kind, String says, long last) {
+  record Planted(PlantedBug bug, String kind, String says) {
     @Override
     public String toString() {
       return bug.name();
     }
   }
 
-  private static PlantedBug bug(String name, String file, String right, String wrong) {
-    return new PlantedBug(name, "", List.of(), Optional.empty()).with(file, right, wrong);
-  }
-
   static List<Planted> bugs() {
     return List.of(
         new Planted(
-            bug(
+            PlantedBug.of(
                 "a kept lock is taken after the end of the lease",
                 "dlm/lock/KeptGrant",
                 "|| !lock.hasLease()",
                 ""),
             "faults",
-            "I4",
-            1543),
+            "I4"),
         new Planted(
-            bug(
+            PlantedBug.of(
                 "a lock is given back that was taken again",
                 "dlm/lock/KeptLocks",
                 "LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;",
                 "LockMode inUse = LockMode.NL;"),
             "faults",
-            "I8",
-            5),
+            "I8"),
         new Planted(
-            bug(
+            PlantedBug.of(
                 "a value is not written as the lock is kept",
                 "dlm/lock/KeptGrant",
                 "return asked.value().isEmpty() && ",
                 "return "),
             "faults",
-            "I7",
-            5),
+            "I7"),
         new Planted(
-            bug(
+            PlantedBug.of(
                     "nobody hears who wants a kept lock, and it is kept for ever",
                     "dlm/lock/KeptLocks",
                     "if (lock.isKept()) {",
                     "if (false) {")
                 .with("dlm/lock/KeptLocks", "if (lock.kept().isIdle()) {", "if (false) {"),
             "faults",
-            "I9",
-            45),
+            "I9"),
         new Planted(
-            bug(
+            PlantedBug.of(
                 "a kept lock is taken between prep and done",
                 "dlm/lock/ViewFollower",
                 "member.keptLocks().close();",
                 ""),
             "faults",
-            "between prep and done",
-            65),
+            "between prep and done"),
         new Planted(
-            bug(
+            PlantedBug.of(
                 "a kept lock has the numbers of other nodes' grants",
                 "dlm/lock/KeptGrant",
                 "|| number >= lastNumber",
                 ""),
             "long",
-            "has number",
-            1532),
+            "has number"),
         new Planted(
-            bug(
+            PlantedBug.of(
                 "numbers go on though another node had the lock",
                 "dlm/lock/KeptGrant",
                 "byThisNode && now - 1 == version && number",
                 "number"),
             "long",
-            "has number",
-            0));
+            "has number"));
   }
 
-  /** In the life that found it last; if the product has changed since, maybe in another. */
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Planted planted) throws Exception {
-    assumeTrue(planted.bug().isSought());
-    BiFunction<String, Long, String> lives =
-        new PlantedClasses(planted.bug()).lives(LockLife.class);
-    LongPredicate finds =
-        seed -> {
-          String what = lives.apply(planted.kind(), seed);
-          return what != null && what.contains(planted.says());
-        };
-
-    if (!finds.test(planted.last())) {
-      OptionalLong other = LongStream.range(0, SEEDS).parallel().filter(finds).findFirst();
-      System.out.println(planted + " is found by " + other);
-      assertThat(other).isPresent();
-    }
+    new SeedSearch(LockLife.class, planted.kind(), SEEDS)
+        .assertFinds(planted.bug(), planted.says());
   }
 }

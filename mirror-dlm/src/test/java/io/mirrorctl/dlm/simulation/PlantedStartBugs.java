@@ -92,13 +92,11 @@ final class PlantedStartBugs {
                   "settle(judge(targets, failures));",
                   "enter(); settle(judge(targets, failures));"),
           bug(
-                  "raced",
-                  "a started read does not ask at its end whether what it read may be undone",
-                  "core/array/StartedRequests",
-                  "failure == null && !mayBeUndone();",
-                  "failure == null;")
-              .harmlessAs(
-                  "too rare in lives, whose nodes read a place from one member; `ReadPolicyTest.whatWasReadWhileAWriteBeganIsReadAgain` finds it"),
+              "raced",
+              "a started read does not ask at its end whether what it read may be undone",
+              "core/array/StartedRequests",
+              "failure == null && !mayBeUndone();",
+              "failure == null;"),
           bug(
                   "order",
                   "a started request lets other nodes into its range when it begins",

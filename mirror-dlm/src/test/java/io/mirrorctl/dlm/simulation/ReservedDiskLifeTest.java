@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -56,14 +56,13 @@ class ReservedDiskLifeTest {
   }
 
   private static PlantedBug bug(String name, String file, String right, String wrong) {
-    return new PlantedBug(name, "", List.of(), Optional.empty())
-        .with("core/block/" + file, right, wrong);
+    return PlantedBug.of(name, "core/block/" + file, right, wrong);
   }
 
   @Tag("slow")
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
-    assertThat(first(new PlantedClasses(bug).lives(ReservedDiskLife.class))).isPresent();
+    new SeedSearch(ReservedDiskLife.class, "default", SEEDS).assertFinds(bug);
   }
 }

@@ -6,11 +6,9 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
@@ -121,10 +119,7 @@ class LinkReaderTest implements LinkReader.Source {
       })
   void aMissingRuleIsNoticed(String right, String wrong, String test, String shows)
       throws Exception {
-    var bug = new PlantedBug(test, "", List.of(), Optional.empty());
-    var classes = new PlantedClasses(bug.with("ha/link/LinkReader", right, wrong));
-
-    assertThat(classes.failureOf("ha.link.LinkReaderTest#" + test))
-        .hasValueSatisfying(failure -> assertThat(failure).contains(shows));
+    PlantedBug.of("the link reader lacks " + right, "ha/link/LinkReader", right, wrong)
+        .assertFoundBy("ha.link.LinkReaderTest#" + test, shows);
   }
 }

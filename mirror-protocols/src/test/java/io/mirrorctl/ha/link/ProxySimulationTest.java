@@ -1,15 +1,9 @@
 package io.mirrorctl.ha.link;
 
-import static org.assertj.core.api.Assertions.assertThat;
-
 import io.mirrorctl.planted.PlantedBug;
-import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.SeedSearch;
 import java.io.IOException;
 import java.util.List;
-import java.util.Objects;
-import java.util.Optional;
-import java.util.function.BiFunction;
-import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -35,58 +29,29 @@ class ProxySimulationTest {
     }
   }
 
-  /**
-   * A bug, and where it was found.
-   *
-   * @param seed of the first life that is tried
-   */
-  record Sought(PlantedBug bug, long seed) {
-    @Override
-    public String toString() {
-      return bug.name();
-    }
-  }
-
-  static List<Sought> bugs() {
+  static List<PlantedBug> bugs() {
     return List.of(
-        bug(
+        PlantedBug.of(
             "the master does not count how old the other head's word is",
             "ha/ReceivedCommands",
             "long since = link.nanosSince(ping);",
-            "long since = 0;",
-            7),
-        bug(
+            "long since = 0;"),
+        PlantedBug.of(
             "the other head does not wait until the master cannot begin any more",
             "ha/ForwardedCommands",
             "long left = until - env.ticker().read(); left > 0;",
-            "long left = 0; left > 0;",
-            97),
-        bug(
+            "long left = 0; left > 0;"),
+        PlantedBug.of(
             "the master begins what has waited for too long",
             "ha/ReceivedCommands",
             "(begun || mayWaitFor() > 0)",
-            "(begun || countsFor() > 0)",
-            1));
-  }
-
-  private static Sought bug(String name, String file, String right, String wrong, long seed) {
-    var bug = new PlantedBug(name, "", List.of(), Optional.empty());
-    return new Sought(bug.with(file, right, wrong), seed);
+            "(begun || countsFor() > 0)"));
   }
 
   @Tag("slow")
   @ParameterizedTest
   @MethodSource("bugs")
-  void aMissingRuleIsNoticed(Sought sought) throws Exception {
-    BiFunction<String, Long, String> lives =
-        new PlantedClasses(sought.bug()).lives(ProxyLife.class);
-
-    Optional<String> found =
-        LongStream.range(sought.seed(), sought.seed() + 10L * LIVES)
-            .mapToObj(seed -> lives.apply("", seed))
-            .filter(Objects::nonNull)
-            .findFirst();
-
-    assertThat(found).hasValueSatisfying(what -> assertThat(what).contains("lands behind"));
+  void aMissingRuleIsNoticed(PlantedBug bug) throws Exception {
+    new SeedSearch(ProxyLife.class, "default", 10 * LIVES).assertFinds(bug, "lands behind");
   }
 }
