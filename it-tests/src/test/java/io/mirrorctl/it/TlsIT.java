@@ -172,7 +172,8 @@ class TlsIT {
 
   /** An array of the file and the URL is made, examined, assembled, written and compared. */
   private void assertServedAsMember(String url, Path file) throws Exception {
-    assertThat(command(tls.ofDisks(), "create", "outer", file, url).status()).isZero();
+    Tool.Output created = command(tls.ofDisks(), "create", "outer", file, url);
+    assertThat(created.status()).as(created.toString()).isZero();
     assertThat(command(tls.ofDisks(), "examine", url).out()).contains("outer");
     NodeProcess node = outer(url, file);
     var client = new NodeClient(node.ready().socket());

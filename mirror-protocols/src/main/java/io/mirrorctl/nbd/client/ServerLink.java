@@ -134,6 +134,10 @@ final class ServerLink {
 
   /** Connects for the first time; that is not retried. */
   static ServerLink open(ClientSession.Setup setup) throws IOException {
+    if (setup.uri().tls()) {
+      // The first use of TLS in a process is slow, so it happens before the timeout starts.
+      setup.config().tls().check();
+    }
     var first = ClientSession.open(setup, Optional.empty(), setup.connectDeadline());
     var link = new ServerLink(setup, first);
     try {

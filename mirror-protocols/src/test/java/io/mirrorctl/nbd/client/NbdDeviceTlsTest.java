@@ -73,6 +73,14 @@ class NbdDeviceTlsTest {
         .withMessageContaining(words);
   }
 
+  /** Loading TLS is slow in a new process, so it must not count against the handshake timeout. */
+  @Test
+  void tlsIsLoadedBeforeTheFirstConnectionIsMade() {
+    NbdUri noServer = NbdUri.parse("nbds+unix:///?socket=" + dir.resolve("socket"));
+
+    refused("missing.pem", noServer, NbdClientTls.trusting(dir.resolve("missing.pem")));
+  }
+
   /** Writes and reads pieces of all sizes from many threads. */
   private static void exercise(NbdDevice device) throws Exception {
     try (var threads = Executors.newVirtualThreadPerTaskExecutor()) {
