@@ -24,7 +24,7 @@ public record PlantedBug(String name, List<Patch> patches) {
   /**
    * A change to one class.
    *
-   * @param file its path below io/mirrorctl in the main sources, without the extension
+   * @param file its path below io/mirrorctl in the main or test sources, without the extension
    * @param right text that occurs exactly once in the file, ignoring differences in white space
    * @param wrong the replacement
    */
@@ -79,6 +79,9 @@ public record PlantedBug(String name, List<Patch> patches) {
           default -> "mirror-protocols";
         };
     Path path = Path.of("..", module, "src/main/java/io/mirrorctl", file + ".java");
+    if (!Files.exists(path)) {
+      path = Path.of("..", module, "src/test/java/io/mirrorctl", file + ".java");
+    }
     String source = Files.readString(path);
     for (Patch patch : patches) {
       if (patch.file().equals(file)) {

@@ -1,12 +1,14 @@
 package io.mirrorctl.planted;
 
 import static com.google.common.base.Preconditions.checkState;
+import static com.google.common.collect.Iterables.getOnlyElement;
 
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.StringWriter;
+import java.lang.reflect.Method;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -20,6 +22,8 @@ import javax.tools.JavaFileManager;
 import javax.tools.JavaFileObject;
 import javax.tools.SimpleJavaFileObject;
 import javax.tools.ToolProvider;
+import org.junit.platform.commons.support.HierarchyTraversalMode;
+import org.junit.platform.commons.support.ReflectionSupport;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
@@ -64,9 +68,15 @@ public final class PlantedClasses extends ClassLoader {
   List<String> failuresOf(String test) throws ClassNotFoundException {
     int hash = test.indexOf('#');
     Class<?> type = loadClass(PRODUCT + test.substring(0, hash));
+    Method method =
+        getOnlyElement(
+            ReflectionSupport.findMethods(
+                type,
+                candidate -> candidate.getName().equals(test.substring(hash + 1)),
+                HierarchyTraversalMode.TOP_DOWN));
     var request =
         LauncherDiscoveryRequestBuilder.request()
-            .selectors(DiscoverySelectors.selectMethod(type, test.substring(hash + 1)))
+            .selectors(DiscoverySelectors.selectMethod(type, method))
             .build();
     var results = new SummaryGeneratingListener();
     LauncherFactory.create().execute(request, results);

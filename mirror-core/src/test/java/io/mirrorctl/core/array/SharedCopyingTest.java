@@ -340,4 +340,36 @@ class SharedCopyingTest {
       }
     }
   }
+
+  @Test
+  void aReadRepairDoesNotOverwriteAnotherNodesWrite() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      TestNode two = cluster.joinIdle();
+      ArrayParts parts = one.array().parts();
+      int reader =
+          new ReaderChoice(parts)
+              .parts(parts.members().current(), 0, 4096, 1, false)
+              .getFirst()
+              .leg()
+              .role();
+      SimDisk disk = disks.get(reader);
+      disk.inject(
+          SimFault.reads(ArrayRig.onDisk(disk, 0, 4096), IoFailure.MEDIUM).healedByRewrite());
+      var repair = new SharedRig.Stop(disk, one.disk(reader).remote(), 0, 4096);
+      var read = start(() -> one.read(0, 4096));
+      repair.awaitReached();
+
+      var write = start(() -> two.write(0, 1, 4096));
+      awaitThat(
+          "the write has finished or waits",
+          () -> write.isDone() || !two.array().parts().suspended().waits().isEmpty());
+      repair.go();
+      finish(read);
+      finish(write);
+
+      assertThat(one.read(0, 4096)).isEqualTo(ArrayRig.bytes(1, 4096));
+    }
+  }
 }

@@ -230,6 +230,19 @@ class SharedCrashTest {
     }
   }
 
+  @Test
+  void aMemberIsNotActivatedWhileAChunkStillNeedsCopying() throws Exception {
+    try (DiskSharers cluster = DiskSharers.starting(clustered(2))) {
+      TestNode node = cluster.joinIdle();
+      node.fail(1);
+      node.write(0, 1, CHUNK);
+      node.reAdd(1);
+
+      assertThat(begin(node).orElseThrow().finish()).as("activated").isFalse();
+      assertThat(node.state(1)).isInstanceOf(MemberState.Recovering.class);
+    }
+  }
+
   /** R4: the dead's bits are not where they can be seen. */
   @Test
   void noMemberIsFilledWhileASlotWaitsForItsTakeover() throws Exception {

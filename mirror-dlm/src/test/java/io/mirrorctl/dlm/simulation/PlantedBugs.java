@@ -76,7 +76,8 @@ final class PlantedBugs {
                   "dlm/cluster/ResyncTurns",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
-              .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", ""),
+              .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
+              .with("core/array/SharedRig", "work.orTimeout(GiveUp.SECONDS,", "work.orTimeout(10,"),
           bug(
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
@@ -193,7 +194,11 @@ final class PlantedBugs {
                   "dlm/cluster/Takeover",
                   "changes.settleIfInterrupted(held);",
                   "")
-              .hanging(),
+              // The write hangs, so the test needs a timeout.
+              .with(
+                  "dlm/cluster/NodeDeathTest",
+                  "first.write(CHUNK, 1, 4096); third.write(2",
+                  "first.writing(CHUNK, 1).get(30, TimeUnit.SECONDS); third.write(2"),
           bug(
               "R14",
               "who does not answer a message is not put out",
@@ -201,11 +206,13 @@ final class PlantedBugs {
               "stop(); look(wait);",
               "stop();"),
           bug(
-              "R15",
-              "who comes in does not ask what is copied",
-              "dlm/cluster/ArrayJoin",
-              "if (!block.windows().isEmpty()) {",
-              "if (block.windows().size() > 99) {"),
+                  "R15",
+                  "who comes in does not ask what is copied",
+                  "dlm/cluster/ArrayJoin",
+                  "if (!block.windows().isEmpty()) {",
+                  "if (block.windows().size() > 99) {")
+              // On a busy machine, a slow write must not pass for a blocked one.
+              .with("dlm/cluster/SharedWindowsTest", "write.get(200,", "write.get(60_000,"),
           bug(
                   "R17",
                   "a dead node's slot is free before anybody has its bits",
@@ -381,11 +388,15 @@ final class PlantedBugs {
               "rewrite(offset, length, update, durability(options));",
               "rewrite(offset, length, update, WriteOption.NONE);"),
           bug(
-              "unknown",
-              "who comes after a death writes where the dead may have copied",
-              "dlm/cluster/ArrayJoin",
-              "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
-              ""));
+                  "unknown",
+                  "who comes after a death writes where the dead may have copied",
+                  "dlm/cluster/ArrayJoin",
+                  "seen.unknown().forEach(slot -> control.suspend(slot, List.of(EVERYTHING)));",
+                  "")
+              .with(
+                  "dlm/cluster/NodeDeathTest",
+                  "third.writing(0, 3); assertThatThrownBy(() -> write.get(300,",
+                  "third.writing(0, 3); assertThatThrownBy(() -> write.get(60_000,"));
 
   static final List<PlantedBug> ALL =
       ImmutableList.<PlantedBug>builder()

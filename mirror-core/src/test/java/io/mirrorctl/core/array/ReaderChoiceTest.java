@@ -1,0 +1,22 @@
+package io.mirrorctl.core.array;
+
+import static io.mirrorctl.core.array.SharedRig.clustered;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import org.junit.jupiter.api.Test;
+
+class ReaderChoiceTest {
+  /** Another node may be writing there, so a second member could return older data. */
+  @Test
+  void aSlowReadOfASharedArrayIsNotRedirected() throws Exception {
+    try (DiskSharers cluster = new DiskSharers(clustered(2))) {
+      ArrayParts parts = cluster.joinIdle().array().parts();
+      MemberSet members = parts.members().current();
+      var choice = new ReaderChoice(parts);
+      ReaderChoice.Part read = choice.parts(members, 0, 4096, 1, false).getFirst();
+
+      assertThat(members.inSync()).hasSize(2);
+      assertThat(choice.isElsewhere(members, read)).as("may be redirected").isFalse();
+    }
+  }
+}

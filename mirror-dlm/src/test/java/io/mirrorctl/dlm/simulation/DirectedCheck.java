@@ -1,0 +1,98 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The test that detects a planted bug which random runs do not reveal, because a second safeguard
+ * masks the bug or because it needs a rare schedule.
+ *
+ * @param id the part of the bug's name before the colon
+ * @param test {@code package.Class#method}, relative to io.mirrorctl
+ * @param symptom text that the failure must contain
+ */
+record DirectedCheck(String id, String test, String symptom) {
+  private static final List<DirectedCheck> ALL =
+      List.of(
+          new DirectedCheck(
+              "A14",
+              "core.array.SharedCopyingTest#aNodeThatWaitsForItsTurnToCopyCanLeave",
+              "TimeoutException"),
+          new DirectedCheck(
+              "T2",
+              "core.array.SuspendListTest#windowsAreTheirResyncersAndHalfOpen",
+              "in slot 2's window"),
+          new DirectedCheck(
+              "T4",
+              "dlm.lock.GrantQueueTest#theDeathOfAWriterTakesTheValuesValidityUntilTheNextWrite",
+              "valid=false"),
+          new DirectedCheck(
+              "R10",
+              "core.array.SharedCopyingTest#aReadRepairDoesNotOverwriteAnotherNodesWrite",
+              "bytes["),
+          new DirectedCheck(
+              "R13",
+              "dlm.cluster.NodeDeathTest#aChangeThatItsNodeDidNotLiveToEndIsEndedByAnother",
+              "TimeoutException"),
+          new DirectedCheck(
+              "R14",
+              "dlm.message.BroadcastChannelTest#aSilentReceiverIsReportedAndTheSenderGoesOnWhenItIsOut",
+              "waits for ever"),
+          new DirectedCheck(
+              "R15",
+              "dlm.cluster.SharedWindowsTest#whoComesInBetweenTwoAnnouncementsWaitsForTheWholeOfBothWindows",
+              "raise a throwable"),
+          new DirectedCheck(
+              "R19",
+              "core.array.SharedCopyingTest#aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt",
+              "bytes["),
+          new DirectedCheck(
+              "early",
+              "core.array.SharedCrashTest#noMemberIsFilledWhileASlotWaitsForItsTakeover",
+              "InSync"),
+          new DirectedCheck(
+              "deaths",
+              "core.array.SharedCrashTest#aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan",
+              "to be false"),
+          new DirectedCheck(
+              "dirty",
+              "core.array.SharedCrashTest#aMemberIsNotActivatedWhileAChunkStillNeedsCopying",
+              "[activated]"),
+          new DirectedCheck(
+              "result",
+              "core.block.LeasedDeviceTest#noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreTold",
+              "to have failed"),
+          new DirectedCheck(
+              "late",
+              "core.block.LeasedDeviceTest#aWriteThatFailedAfterTheLeaseEndedIsToldToo",
+              "disk 1..2"),
+          new DirectedCheck(
+              "path",
+              "dlm.simulation.HungDiskLifeTest#anOperatorNeedNotWaitUntilTheNodeFailsItByItself",
+              "to be true"),
+          new DirectedCheck(
+              "elsewhere",
+              "core.array.ReaderChoiceTest#aSlowReadOfASharedArrayIsNotRedirected",
+              "may be redirected"),
+          new DirectedCheck(
+              "unknown",
+              "dlm.cluster.NodeDeathTest#whoComesBeforeTheTakeoverWaitsForItAsNobodyKnowsWhatTheDeadWasCopying",
+              "raise a throwable"),
+          new DirectedCheck(
+              "raced",
+              "core.array.ReadPolicyTest#whatWasReadWhileAWriteBeganIsReadAgain",
+              "the second disk"),
+          new DirectedCheck(
+              "logged",
+              "core.array.SharedLostSectorsTest#aWriteMendsALostSectorForAllNodes",
+              "BadBlockLog"),
+          new DirectedCheck(
+              "others",
+              "core.array.SharedDisksTest#aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote",
+              "raise a throwable"));
+
+  static Optional<DirectedCheck> of(PlantedBug bug) {
+    return ALL.stream().filter(check -> bug.name().startsWith(check.id + ":")).findFirst();
+  }
+}
