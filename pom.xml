@@ -53,6 +53,7 @@
     <xz.version>1.12</xz.version>
     <jazzer.version>0.30.0</jazzer.version>
     <testcontainers.version>2.0.5</testcontainers.version>
+    <japicmp.version>0.27.0</japicmp.version>
     <errorprone.version>2.50.0</errorprone.version>
     <googleJavaFormat.version>2.0.0</googleJavaFormat.version>
 
@@ -63,8 +64,8 @@
     <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
     <!-- huge pages save a few percent of the time; where the system has none, Java need not say so -->
     <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
-    <!-- one of so many seeds is run -->
-    <test.part>64</test.part>
+    <!-- The full seed counts are divided by this number; see Seeds. -->
+    <test.part>12</test.part>
     <!-- compiling better pays only in the long forms -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- classes side by side: more hide their waits, but each process takes some ten seconds to warm up -->
@@ -408,7 +409,7 @@
   <profiles>
     <profile>
       <!-- looks for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-cli -am
-           '-Dtest=*FuzzTest' -Dsurefire.failIfNoSpecifiedTests=false -Dfuzz.seconds=90 -->
+           '-Dtest=*FuzzTest' '-Dtest.groups=!nightly' -Dfuzz.seconds=90 -->
       <id>fuzz</id>
       <dependencies>
         <dependency>
@@ -461,12 +462,23 @@
       </build>
     </profile>
     <profile>
-      <!-- mvn verify -Pproof: tests that take too long for each build; see CONTRIBUTING.md -->
-      <id>proof</id>
+      <!-- mvn verify -Pslow runs the tests with the tag slow; see CONTRIBUTING.md. -->
+      <id>slow</id>
       <properties>
         <test.groups>slow &amp; !nightly</test.groups>
-        <test.part>12</test.part>
-        <test.forks>7</test.forks>
+      </properties>
+    </profile>
+    <profile>
+      <!-- -Dtest=X runs X, whatever its tags and its module are. -->
+      <id>named-tests</id>
+      <activation>
+        <property>
+          <name>test</name>
+        </property>
+      </activation>
+      <properties>
+        <test.groups>any() | none()</test.groups>
+        <surefire.failIfNoSpecifiedTests>false</surefire.failIfNoSpecifiedTests>
       </properties>
     </profile>
     <profile>

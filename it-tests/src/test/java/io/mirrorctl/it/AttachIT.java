@@ -1,7 +1,6 @@
 package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.HostNeeds;
@@ -89,8 +88,9 @@ class AttachIT {
   @Tag("slow")
   @Test
   void xfsOutlivesARestartOfTheOnlyNode() throws Exception {
-    assumeTrue(Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "no XFS here");
-    assumeTrue(Files.exists(Path.of("/usr/sbin/mkfs.xfs")), "no xfsprogs here");
+    HostNeeds.require(
+        Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "a kernel with XFS");
+    HostNeeds.requirePrograms("mkfs.xfs");
     List<Path> disks = ArrayOnDisks.create(directory, 320 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     try (ServedArray array = ServedArray.start(directory, disks)) {
       mirrorctl("attach", "v", "--socket", array.node().ready().socket()).run();

@@ -1,6 +1,7 @@
 package io.mirrorctl.it;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.HostNeeds;
 import java.io.File;
 import java.io.IOException;
 import java.net.URI;
@@ -21,7 +22,6 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.awaitility.Awaitility;
-import org.opentest4j.TestAbortedException;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
@@ -59,7 +59,7 @@ final class Browser implements AutoCloseable {
             .map(Path::toString)
             .findFirst()
             .orElseThrow(() ->
-                new TestAbortedException(
+                HostNeeds.unmet(
                     "there is no browser; on Debian it is in the package chromium-headless-shell"));
     Background process =
         Background.start(

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
@@ -56,9 +57,9 @@ class ClientsIT {
   }
 
   private static Tool.Output nbdsh(String... lines) {
-    // Debian's module belongs to Debian's Python, whatever comes first in the path
+    HostNeeds.requirePythonModule("nbd");
     return Tool.of(
-            "/usr/bin/python3", "-m", "nbd", "--uri", array.uri(), "-c", String.join("\n", lines))
+            HostNeeds.PYTHON, "-m", "nbd", "--uri", array.uri(), "-c", String.join("\n", lines))
         .run();
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import io.mirrorctl.core.block.HostNeeds;
 import java.net.URISyntaxException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -63,6 +64,8 @@ public final class KernelCheck {
 
   /** Runs the check, which must end well, and returns what the kernel made of the members. */
   public Map<String, String> run() {
+    HostNeeds.requireRoot();
+    HostNeeds.requirePrograms("apt-get", "qemu-system-x86_64", "mke2fs", "xz");
     var command = new ArrayList<Object>(List.of("bash", script()));
     command.addAll(options);
     command.addAll(members);

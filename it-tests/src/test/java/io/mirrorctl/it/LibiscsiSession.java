@@ -50,7 +50,7 @@ final class LibiscsiSession implements AutoCloseable {
 
   /** The library, once for all tests. */
   private static final class Library {
-    private static final SymbolLookup SYMBOLS = load();
+    private static final SymbolLookup SYMBOLS = SymbolLookup.libraryLookup(LIBRARY, Arena.global());
 
     private static final MethodHandle CREATE =
         link("iscsi_create_context", FunctionDescriptor.of(ADDRESS, ADDRESS));
@@ -80,14 +80,6 @@ final class LibiscsiSession implements AutoCloseable {
             FunctionDescriptor.of(ADDRESS, ADDRESS, JAVA_INT, ADDRESS, ADDRESS));
     private static final MethodHandle FREE_TASK =
         link("scsi_free_scsi_task", FunctionDescriptor.ofVoid(ADDRESS));
-
-    private static SymbolLookup load() {
-      try {
-        return SymbolLookup.libraryLookup(LIBRARY, Arena.global());
-      } catch (IllegalArgumentException e) {
-        throw HostNeeds.unmet("needs " + LIBRARY + ", of Debian's package libiscsi7");
-      }
-    }
 
     private static MethodHandle link(String name, FunctionDescriptor shape) {
       return Linker.nativeLinker().downcallHandle(SYMBOLS.findOrThrow(name), shape);
@@ -123,6 +115,7 @@ final class LibiscsiSession implements AutoCloseable {
    */
   static LibiscsiSession login(
       String portal, String target, String initiator, int isid, Duration limit) throws IOException {
+    HostNeeds.requireLibrary(LIBRARY);
     try (Arena arena = Arena.ofConfined()) {
       var name = arena.allocateFrom(initiator);
       var session = new LibiscsiSession((MemorySegment) call(Library.CREATE, name));

@@ -50,8 +50,8 @@ final class ReleasedProgram {
   }
 
   private void compile(String commit) throws IOException {
-    Path sources = Files.createDirectories(directory.resolve("sources"));
-    Path classes = Files.createDirectories(directory.resolve("classes"));
+    Path sources = Files.createDirectories(sources());
+    Path classes = Files.createDirectories(classes());
     Path archive = directory.resolve("sources.tar");
     Tool.of("git", "-C", CHECKOUT, "archive", "-o", archive, commit).run();
     Tool.of("tar", "-xf", archive, "-C", sources).run();
@@ -90,7 +90,7 @@ final class ReleasedProgram {
   }
 
   /** What this release uses, without its own classes. */
-  private static String libraries() {
+  static String libraries() {
     return String.join(
         File.pathSeparator,
         Arrays.stream(Jvm.classPath().split(File.pathSeparator))
@@ -98,9 +98,19 @@ final class ReleasedProgram {
             .toList());
   }
 
+  /** Returns the root of the release's source tree. */
+  Path sources() {
+    return directory.resolve("sources");
+  }
+
+  /** Returns the directory with the classes of all its modules. */
+  Path classes() {
+    return directory.resolve("classes");
+  }
+
   /** The command that runs it. */
   List<String> command(Object... arguments) {
-    String classPath = directory.resolve("classes") + File.pathSeparator + libraries();
+    String classPath = classes() + File.pathSeparator + libraries();
     var command = new ArrayList<>(Jvm.java("-cp", classPath, "io.mirrorctl.cli.Main"));
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;

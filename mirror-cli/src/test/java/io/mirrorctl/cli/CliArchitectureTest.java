@@ -12,12 +12,10 @@ import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("slow")
 class CliArchitectureTest {
   private static final JavaClasses MODULE = Rule.moduleOf(Main.class);
 

@@ -3,11 +3,9 @@ package io.mirrorctl.architecture;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.core.env.Env;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("slow")
 class CoreArchitectureTest {
   private static final JavaClasses CORE = Rule.moduleOf(Env.class);
 

@@ -9,7 +9,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -18,7 +17,6 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Holds every rule against the classes of {@code fixture}, which break all of them: a rule that
  * finds nothing because a package is empty, or because it was written wrong, would show here.
  */
-@Tag("slow")
 class RulesBiteTest {
   private static final String ROOT = "io.mirrorctl.architecture.fixture";
   private static final JavaClasses FIXTURE = new ClassFileImporter().importPackages(ROOT);

@@ -18,7 +18,7 @@ public final class Draw {
   public static void times(int tries, Consumer<Draw> property) {
     for (int seed = 0; seed < tries; seed++) {
       try {
-        property.accept(new Draw(seed));
+        property.accept(new Draw(Seeds.first() + seed));
       } catch (AssertionError | RuntimeException e) {
         throw new AssertionError("draw %d of %d: %s".formatted(seed, tries, e.getMessage()), e);
       }

@@ -3,31 +3,33 @@ package io.mirrorctl.core;
 import java.util.stream.LongStream;
 
 /**
- * Seeds of simulated lives, and other repetitions of one test. Each build runs a few of them, the
- * proof more, and {@code .ci/long} all. Tests that take them have the tag {@code seeds}.
+ * The seeds of simulations and other randomized tests. An ordinary build runs a fixed fraction of
+ * them. {@code .ci/long} runs all of them, and then new ones that it derives from the commit.
  */
 public final class Seeds {
-  /** One of so many is run. */
-  private static final int PART = Integer.getInteger("test.part", 64);
+  /** The full seed counts are divided by this number. */
+  private static final int PART = Integer.getInteger("test.part", 12);
+
+  private static final long FIRST = Long.getLong("test.firstSeed", 0);
 
   private Seeds() {}
 
-  /** How many of so many this build runs. */
+  /** Returns how many repetitions this build runs, given the full count. */
   public static int count(int all) {
     return Math.ceilDiv(all, PART);
   }
 
-  /** The seeds from 0 on. */
+  /** Returns the first seed of this build. */
+  public static long first() {
+    return FIRST;
+  }
+
+  /** Returns the consecutive seeds that this build runs, given the full count. */
   public static LongStream of(int all) {
-    return LongStream.range(0, count(all));
+    return LongStream.range(FIRST, FIRST + count(all));
   }
 
-  /** Whether this build runs the repetition of this name. */
-  public static boolean has(String name) {
-    return name.hashCode() % PART == 0;
-  }
-
-  /** Whether this build leaves nothing out. */
+  /** Returns whether this build runs the full counts. */
   public static boolean areAll() {
     return PART == 1;
   }

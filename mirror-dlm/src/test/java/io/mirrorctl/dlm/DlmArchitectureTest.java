@@ -5,11 +5,9 @@ import io.mirrorctl.architecture.DlmRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("slow")
 class DlmArchitectureTest {
   private static final JavaClasses MODULE = Rule.moduleOf(LockMode.class);
 

@@ -13,12 +13,14 @@ import org.junit.jupiter.api.extension.ExtendWith;
  */
 @ExtendWith(Silent.class)
 class HeadSimulationTest {
-  /** The proof has one in each mode, and all seeds are two. */
+  /** An ordinary build has one run in each mode, and {@code .ci/long} has two. */
   private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(60)));
 
   private static LongStream seeds(long first, long end) {
     Long one = Long.getLong("heads.seed");
-    return one == null ? LongStream.range(first, end) : LongStream.of(one);
+    return one == null
+        ? LongStream.range(Seeds.first() + first, Seeds.first() + end)
+        : LongStream.of(one);
   }
 
   private static void run(boolean calm, long first, long end) {
@@ -35,7 +37,6 @@ class HeadSimulationTest {
     seeds(0, LIVES).forEach(seed -> new LoneHeadWorld(seed, false).run());
   }
 
-  @Tag("slow")
   @Test
   void nobodyIsRefusedWhileNothingGoesWrong() {
     run(true, 0, Math.ceilDiv(LIVES, 10));

@@ -5,11 +5,9 @@ import io.mirrorctl.architecture.NodeRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.nbd.server.NbdServer;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-@Tag("slow")
 class NodeArchitectureTest {
   private static final JavaClasses MODULE = Rule.moduleOf(MirrorNode.class, NbdServer.class);
 

@@ -62,7 +62,7 @@ class HostileInitiatorsTest {
         TestPortal.of(disk, config -> config.withLimits(8, 8, 4 << 20), Env.system())) {
       for (int seed = 0; seed < streams; seed++) {
         try {
-          talk(portal, Env.seeded(seed), seed);
+          talk(portal, Env.seeded(Seeds.first() + seed), seed);
         } catch (IOException | AssertionError e) {
           throw new AssertionError("seed " + seed, e);
         }

@@ -3,11 +3,11 @@ package io.mirrorctl.iscsi;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.google.common.io.Closer;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -94,8 +94,8 @@ class IscsiServerTest {
 
   @Test
   void servesOverIpv6AndAnnouncesThatAddress() throws Exception {
-    assumeTrue(
-        NetworkInterface.getByInetAddress(InetAddresses.forString("::1")) != null, "no IPv6 here");
+    HostNeeds.require(
+        NetworkInterface.getByInetAddress(InetAddresses.forString("::1")) != null, "IPv6");
     IscsiConfig six = IscsiConfig.on(new Endpoint.Tcp("::1", 0));
     try (TestPortal other = TestPortal.of(disk, _ -> six, SteadyTime.env());
         RawInitiator initiator = RawInitiator.connect("::1", other.address())) {

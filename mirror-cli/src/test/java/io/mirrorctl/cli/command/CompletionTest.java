@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -37,7 +37,7 @@ class CompletionTest {
 
   /** What bash would offer for the last of these words, which the cursor is at the end of. */
   private List<String> complete(String... words) throws IOException, InterruptedException {
-    assumeThat(Files.isExecutable(BASH)).as(BASH + " is there").isTrue();
+    HostNeeds.requirePrograms(BASH.toString());
     Path program = directory.resolve("mirrorctl");
     Files.writeString(program, program());
     Files.setPosixFilePermissions(program, PosixFilePermissions.fromString("rwx------"));

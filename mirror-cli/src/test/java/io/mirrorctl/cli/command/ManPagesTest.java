@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -62,7 +62,7 @@ class ManPagesTest {
 
   @Test
   void groffFindsNothingWrong() throws IOException, InterruptedException {
-    assumeThat(Files.isExecutable(GROFF)).as(GROFF + " is there").isTrue();
+    HostNeeds.requirePrograms(GROFF.toString());
     List<String> command =
         new ArrayList<>(List.of(GROFF.toString(), "-man", "-ww", "-z", "-Tutf8"));
     pages().forEach(page -> command.add(page.toString()));
@@ -72,7 +72,7 @@ class ManPagesTest {
 
   @Test
   void manShowsAPageAsItIsMeant() throws IOException, InterruptedException {
-    assumeThat(Files.isExecutable(MAN)).as(MAN + " is there").isTrue();
+    HostNeeds.requirePrograms(MAN.toString());
     Path page = directory.resolve("mirrorctl-replace.1");
 
     String text =
@@ -85,7 +85,7 @@ class ManPagesTest {
 
   @Test
   void whatLooksLikeARequestIsText() throws IOException, InterruptedException {
-    assumeThat(Files.isExecutable(MAN)).as(MAN + " is there").isTrue();
+    HostNeeds.requirePrograms(MAN.toString());
     var page = new Roff("page", "1");
     page.section("NAME");
     page.paragraph(".TH 'it' \\, ~/x ^y `z` --opt");

@@ -1,12 +1,12 @@
 package io.mirrorctl.core.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
@@ -116,7 +116,7 @@ class LegsTest {
   /** A write that stayed in the thread's batch would go out with its next one, over newer data. */
   @Test
   void whatHasBegunIsSubmittedAlsoIfAnotherMemberCannotBegin() {
-    assumeThat(Submissions.ofThread()).isPresent();
+    HostNeeds.require(Submissions.ofThread().isPresent(), "Linux AIO");
     List<String> served = Collections.synchronizedList(new ArrayList<>());
     var operation =
         new Legs.LegOperation() {

@@ -1,10 +1,10 @@
 package io.mirrorctl.core.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
@@ -31,7 +31,7 @@ class ScarceThreadsTest {
 
   @Test
   void whatTheKernelCouldNotDoAtOnceWaitsForAThread() throws Exception {
-    assumeThat(Submissions.ofThread()).isPresent();
+    HostNeeds.require(Submissions.ofThread().isPresent(), "Linux AIO");
     Env system = Env.system();
     var asked = new AtomicInteger();
     Executor io =

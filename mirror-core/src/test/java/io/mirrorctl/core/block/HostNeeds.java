@@ -3,18 +3,28 @@ package io.mirrorctl.core.block;
 import com.google.common.base.Splitter;
 import java.io.BufferedReader;
 import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.ProcessBuilder.Redirect;
+import java.lang.foreign.Arena;
+import java.lang.foreign.SymbolLookup;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.opentest4j.TestAbortedException;
 
-/** What tests need of the host: programs, and root for loop devices and mounts. */
+/**
+ * The prerequisites of tests: programs, libraries, Python modules, kernel features and root. If one
+ * is missing, the test is skipped with the reason. With {@code CI=true}, it fails instead.
+ *
+ * <p>Call these methods on the test's own thread, and never from a static initializer: JUnit
+ * reports a wrapped exception as an error.
+ */
 public final class HostNeeds {
+  /** Debian's Python modules belong to this interpreter, whichever comes first in the path. */
+  public static final String PYTHON = "/usr/bin/python3";
+
   private HostNeeds() {}
 
-  /**
-   * What to throw when a need is not met: on CI, where everything is installed, the test fails;
-   * elsewhere it is skipped with this message.
-   */
+  /** Returns the exception that skips the test, or fails the test if it runs in CI. */
   public static RuntimeException unmet(String message) {
     if ("true".equals(System.getenv("CI"))) {
       throw new AssertionError(message);
@@ -22,35 +32,62 @@ public final class HostNeeds {
     return new TestAbortedException(message + "; sudo .ci/setup installs what the tests need");
   }
 
-  /**
-   * All that a test starts, also to clean up after itself, so that it is skipped before it begins.
-   */
-  public static void requirePrograms(String... names) {
-    String path = System.getenv().getOrDefault("PATH", "") + ":/usr/sbin:/sbin";
-    for (String name : names) {
-      if (Splitter.on(':')
-          .splitToStream(path)
-          .noneMatch(directory -> Files.isExecutable(Path.of(directory, name)))) {
-        throw unmet("there is no program " + name);
-      }
+  /** Requires a prerequisite that the caller has probed. */
+  public static void require(boolean available, String prerequisite) {
+    if (!available) {
+      throw unmet("this test needs " + prerequisite);
     }
   }
 
-  /** QEMU's driver for iSCSI is a package of its own. */
+  /** Requires programs, given by name or absolute path. Include those that the cleanup needs. */
+  public static void requirePrograms(String... names) {
+    String path = System.getenv().getOrDefault("PATH", "") + ":/usr/sbin:/sbin";
+    for (String name : names) {
+      require(
+          Splitter.on(':')
+              .splitToStream(path)
+              .anyMatch(directory -> Files.isExecutable(Path.of(directory).resolve(name))),
+          "the program " + name);
+    }
+  }
+
+  /** Requires a module of {@link #PYTHON}. */
+  public static void requirePythonModule(String name) {
+    requirePrograms(PYTHON);
+    try {
+      Process python =
+          new ProcessBuilder(PYTHON, "-c", "import " + name)
+              .redirectError(Redirect.DISCARD)
+              .start();
+      require(python.onExit().join().exitValue() == 0, "the Python module " + name);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  /** Requires a shared library, which then stays loaded. */
+  @SuppressWarnings("restricted") // only loading it shows that its dependencies exist too
+  public static void requireLibrary(String name) {
+    try {
+      SymbolLookup _ = SymbolLookup.libraryLookup(name, Arena.global());
+    } catch (IllegalArgumentException e) {
+      throw unmet("this test needs the library " + name);
+    }
+  }
+
+  /** Requires QEMU's iSCSI driver, which Debian packages separately. */
   public static void requireQemuWithIscsi() throws IOException {
     requirePrograms("qemu-img");
     Process qemu = new ProcessBuilder("qemu-img", "info", "iscsi:").start();
     try (BufferedReader errors = qemu.errorReader()) {
-      if (errors.lines().anyMatch(line -> line.contains("Unknown protocol"))) {
-        throw unmet("QEMU has no driver for iSCSI");
-      }
+      require(
+          errors.lines().noneMatch(line -> line.contains("Unknown protocol")),
+          "QEMU's iSCSI driver");
     }
   }
 
-  /** Loop devices and mounts are root's. */
+  /** Requires root, for example for loop devices and mounts. */
   public static void requireRoot() {
-    if (!"root".equals(System.getProperty("user.name"))) {
-      throw unmet("needs root, this is " + System.getProperty("user.name"));
-    }
+    require("root".equals(System.getProperty("user.name")), "root");
   }
 }

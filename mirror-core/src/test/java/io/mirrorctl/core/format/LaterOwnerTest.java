@@ -1,11 +1,11 @@
 package io.mirrorctl.core.format;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DiskSketch;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.format.Samples.Head;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -197,7 +197,7 @@ class LaterOwnerTest {
 
   @Test
   void theHostsLibraryKnowsMore() throws IOException {
-    assumeThat(DiskSketch.isOfUse()).as("libblkid.so.1 is there").isTrue();
+    HostNeeds.require(DiskSketch.isOfUse(), "the library libblkid.so.1");
     assertThat(find(member().put(0, latin1("-rom1fs-"))).orElseThrow()).contains("romfs");
     assertThat(find(new Head(SIZE).put(0, latin1("-rom1fs-")))).isEmpty(); // no member
   }

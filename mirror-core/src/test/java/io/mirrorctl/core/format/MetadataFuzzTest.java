@@ -91,7 +91,7 @@ class MetadataFuzzTest {
 
   private void run(int count) {
     var originals = originals();
-    long seed = Long.getLong("fuzz.seed", 20261120L + count);
+    long seed = Long.getLong("fuzz.seed", 20261120L + count + Seeds.first());
     long first = Long.getLong("fuzz.number", 0);
     long end = Long.getLong("fuzz.number") == null ? count : first + 1;
     long most = 0;

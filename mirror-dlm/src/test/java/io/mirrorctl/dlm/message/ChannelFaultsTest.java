@@ -35,7 +35,7 @@ class ChannelFaultsTest {
     Long one = Long.getLong("message.seed");
     var seeds = new ArrayList<Long>();
     for (long seed = 0; seed < count; seed++) {
-      seeds.add(one == null ? seed : one);
+      seeds.add(one == null ? Seeds.first() + seed : one);
     }
     return one == null ? seeds : seeds.subList(0, 1);
   }

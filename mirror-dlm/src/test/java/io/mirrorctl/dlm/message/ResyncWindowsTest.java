@@ -43,7 +43,7 @@ class ResyncWindowsTest {
 
   @Test
   void theMaskCoversWhatIsCopiedAndNoGranuleInWhichNothingIs() {
-    long seed = Long.getLong("message.seed", System.nanoTime());
+    long seed = Long.getLong("message.seed", Seeds.first());
     var random = new SplittableRandom(seed);
     for (int i = 0; i < Seeds.count(5_000); i++) {
       var older = Window.of(SectorRange.ofLength(random.nextInt(100), 1 + random.nextInt(100)));

@@ -13,7 +13,6 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 @ExtendWith(Silent.class)
 class SystemSimulationTest {
-  /** Some twenty lives of each profile. */
   private static final int SEEDS = 700;
 
   private static Life run(long seed) {
@@ -22,7 +21,9 @@ class SystemSimulationTest {
 
   @Test
   void nothingIsLost() {
-    nothingIsLost(1, Seeds.count(SEEDS));
+    // Consecutive seeds select consecutive profiles, so each profile runs at least once.
+    int runs = Math.max(Profile.ALL.size(), Seeds.count(SEEDS));
+    nothingIsLost(Seeds.first() + 1, Seeds.first() + runs);
   }
 
   @Tag("nightly")

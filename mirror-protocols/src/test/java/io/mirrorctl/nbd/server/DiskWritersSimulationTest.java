@@ -62,7 +62,7 @@ class DiskWritersSimulationTest {
 
   @Test
   void noAcknowledgedWriteIsLost() throws Exception {
-    for (int seed = 0; seed < Seeds.count(LIVES); seed++) {
+    for (long seed : Seeds.of(LIVES).toArray()) {
       assertThat(new Life(seed, Rules.ALL).lost()).as("seed %d", seed).isEmpty();
     }
   }

@@ -7,6 +7,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -150,7 +151,8 @@ class RealClientsTest {
         h = handle()
         """
             .formatted(server.uri(export));
-    HostProgram.run("/usr/bin/python3", "-c", prelude + script);
+    HostNeeds.requirePythonModule("nbd");
+    HostProgram.run(HostNeeds.PYTHON, "-c", prelude + script);
   }
 
   @Test
