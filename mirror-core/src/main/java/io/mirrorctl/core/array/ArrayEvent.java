@@ -2,7 +2,12 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.SectorRange;
 
-/** Something that happened to an array, for people and scripts that watch it. */
+/**
+ * An event in an array, reported to the programs that monitor it.
+ *
+ * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
+ * default} branch, and use accessors instead of record patterns.
+ */
 public sealed interface ArrayEvent {
 
   /** A member is no longer used. */

@@ -21,6 +21,9 @@ import java.util.stream.IntStream;
  * has happened: a node that cannot apply it halts (docs/protocols/messages.md, Answers).
  *
  * <p>Sizes are in sectors of 512 bytes; the number of a member disk is from 0 to 255.
+ *
+ * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
+ * default} branch, and use accessors instead of record patterns.
  */
 public sealed interface ClusterMessage {
 

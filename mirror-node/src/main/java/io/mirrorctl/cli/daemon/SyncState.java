@@ -8,4 +8,8 @@ public record SyncState(
     long bytesPerSecond,
     long etaSeconds,
     boolean paused,
-    long mismatchBytes) {}
+    long mismatchBytes) {
+  public SyncState {
+    action = action.replaceFirst(" by .*", ""); // This type does not report the node.
+  }
+}

@@ -1,12 +1,14 @@
 package io.mirrorctl.node.daemon;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.Optional;
 
 /**
- * What is being copied or checked.
+ * The progress of a resync, rebuild or check. If another {@linkplain #node node} does the work,
+ * only that node knows the progress, and the percentage and byte counts are 0 here.
  *
- * @param action resync, recovery, check, repair or checksums; of another node, which alone knows
- *     the rest, followed by "by" and its name
+ * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
+ *     #description}, which names the node.
  * @param percent 0 to 100, with one digit
  * @param etaSeconds -1 if unknown
  * @param mismatchBytes bytes found to differ so far, by check or repair
@@ -27,8 +29,23 @@ public record SyncState(
     return by < 0 ? Optional.empty() : Optional.of(action.substring(by + BY.length()));
   }
 
-  /** The action without its node. */
+  /**
+   * Returns the action and, if another node performs it, that node: "recovery by n1". The control
+   * socket carries this form, because earlier releases reject additional keys.
+   */
+  @JsonProperty("action")
+  public String description() {
+    return action;
+  }
+
+  /** Returns the same word as {@link #action}. */
   public String work() {
+    return action();
+  }
+
+  /** Returns resync, recovery, check, repair or checksums, whichever node does the work. */
+  @Override
+  public String action() {
     int by = action.indexOf(BY);
     return by < 0 ? action : action.substring(0, by);
   }

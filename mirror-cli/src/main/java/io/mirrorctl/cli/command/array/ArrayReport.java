@@ -175,7 +175,7 @@ final class ArrayReport {
   /** What is going on, in words. */
   static String sync(SyncState sync) {
     if (sync.node().isPresent()) {
-      return sync.action();
+      return sync.description();
     }
     return String.format(Locale.ROOT, "%s %.1f %%, ", sync.action(), sync.percent())
         + NodeProgress.speed(sync);
@@ -208,15 +208,15 @@ final class ArrayReport {
   }
 
   static Report syncData(SyncState sync) {
-    boolean here = sync.node().isEmpty();
+
     return Report.builder()
         .data("action", sync.work())
         .data("node", sync.node())
-        .data("percent", here ? sync.percent() : null)
-        .data("bytesPerSecond", here ? sync.bytesPerSecond() : null)
+        .data("percent", sync.percent())
+        .data("bytesPerSecond", sync.bytesPerSecond())
         .data("etaSeconds", sync.etaSeconds() < 0 ? null : sync.etaSeconds())
         .data("paused", sync.paused())
-        .data("mismatchBytes", here ? sync.mismatchBytes() : null)
+        .data("mismatchBytes", sync.mismatchBytes())
         .build();
   }
 }

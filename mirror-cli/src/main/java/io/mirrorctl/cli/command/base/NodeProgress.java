@@ -19,7 +19,7 @@ public final class NodeProgress {
       return node.ask(
           request,
           SyncState.class,
-          sync -> progress.at(sync.action(), sync.percent(), speed(sync)));
+          sync -> progress.at(sync.description(), sync.percent(), speed(sync)));
     }
   }
 

@@ -96,7 +96,9 @@ class InsightCommandsTest {
     JsonNode sync = two.done("detail", "m", "--json").json().get("sync");
     assertThat(sync.get("action").asString()).isEqualTo("check");
     assertThat(sync.get("node").asString()).isEqualTo("n1");
-    assertThat(sync.get("percent").isNull()).isTrue();
+    for (String key : List.of("percent", "bytesPerSecond", "mismatchBytes")) {
+      assertThat(sync.get(key).isNumber()).as(key).isTrue();
+    }
     assertThat(two.run("wait", "m", "--timeout", "1ms").err()).contains("not idle");
     one.done("sync", "m", "--cancel");
     check.join();
