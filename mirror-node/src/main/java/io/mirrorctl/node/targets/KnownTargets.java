@@ -223,6 +223,18 @@ public final class KnownTargets {
     return use(array).or(elsewhere::findFirst);
   }
 
+  /** Returns the records of all targets, whichever node serves them, sorted by name. */
+  List<TargetRecord> all() {
+    Optional<ServedTargets> alone = single().filter(ServedTargets::isLoaded);
+    return Stream.concat(
+            alone.stream().flatMap(ours -> ours.records().stream()),
+            records.stream()
+                .filter(target -> alone.isEmpty() || target.hasMode())
+                .map(target -> here(target.name()).orElse(target)))
+        .sorted(Comparator.comparing(TargetRecord::name))
+        .toList();
+  }
+
   /** All targets, by name. */
   public List<TargetStatus> list() {
     Optional<ServedTargets> ours = single().filter(ServedTargets::isLoaded);

@@ -32,6 +32,7 @@ public final class SharedTargets implements TargetStore {
   private final SharedRecords luns;
   private final SharedRecords heads;
   private final SharedRecords numbers;
+  private final SharedRecords configured;
   private final Map<Integer, OwnRecord> own = new HashMap<>();
 
   /**
@@ -43,6 +44,7 @@ public final class SharedTargets implements TargetStore {
     this.luns = new SharedRecords(node, "luns");
     this.heads = new SharedRecords(node, "heads");
     this.numbers = new SharedRecords(node, "numbers");
+    this.configured = new SharedRecords(node, "configured");
   }
 
   /** Runs a task whenever targets, or their heads, may have changed; it must not block. */
@@ -156,7 +158,29 @@ public final class SharedTargets implements TargetStore {
     record(array).remove();
   }
 
+  /** Returns the texts of all {@link ConfigDigests} records, by name. */
+  Map<String, String> configDigests() throws IOException {
+    Map<String, String> all = new HashMap<>();
+    for (String name : Await.answer(configured.names(), "listing the configuration digests")) {
+      configDigestsOf(name).read().ifPresent(text -> all.put(name, text));
+    }
+    return all;
+  }
+
+  void putConfigDigests(String name, String text) throws IOException {
+    configDigestsOf(name).write(text);
+  }
+
+  private OwnRecord configDigestsOf(String name) {
+    return new OwnRecord(configured, name, "the configuration digests of a node");
+  }
+
   // which node serves them
+
+  /** Whether this node was the last head and crashed or lost its lease instead of stopping. */
+  public boolean wasInterrupted(String name) throws IOException {
+    return server().filter(last -> last.name().equals(name)).isPresent();
+  }
 
   /** Notifies the other nodes that this one serves the targets. */
   public void serves(String name) throws IOException {

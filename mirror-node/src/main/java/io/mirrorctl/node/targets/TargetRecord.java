@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
 import tools.jackson.core.JacksonException;
@@ -93,6 +94,21 @@ public record TargetRecord(
      */
     public boolean takes(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
+    }
+
+    /** Returns the command that creates exactly this LUN. */
+    TargetChange.Map command(String target) {
+      return new TargetChange.Map(
+          target,
+          array,
+          OptionalInt.of(number),
+          Optional.of(thin),
+          removable,
+          readOnly,
+          OptionalInt.of(blockSize),
+          sharedWithNbd,
+          atomic,
+          false);
     }
 
     /** Whether this is what such a command makes. */

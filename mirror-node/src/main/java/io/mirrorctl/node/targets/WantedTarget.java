@@ -1,11 +1,14 @@
 package io.mirrorctl.node.targets;
 
+import static java.util.stream.Collectors.toSet;
+
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.node.answer.Failure;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 
 /**
  * A target that the node's configuration names, with all its LUNs and initiators.
@@ -41,5 +44,15 @@ public record WantedTarget(
       }
     }
     return wrong;
+  }
+
+  /** Whether a stored target already has exactly these settings. */
+  boolean matches(TargetRecord target) {
+    return name.equals(target.name())
+        && mode.equals(target.mode())
+        && luns.size() == target.luns().size()
+        && target.luns().stream().allMatch(lun -> luns.stream().anyMatch(lun::isWhat))
+        && Set.copyOf(target.initiators())
+            .equals(initiators.stream().map(TargetRecord.Initiator::of).collect(toSet()));
   }
 }

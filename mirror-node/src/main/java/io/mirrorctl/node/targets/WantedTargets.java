@@ -1,5 +1,7 @@
 package io.mirrorctl.node.targets;
 
+import static java.util.stream.Collectors.toSet;
+
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -12,10 +14,15 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArraySet;
+import java.util.stream.Stream;
 
 /**
- * Makes targets what the configuration says: what it leaves out goes, and what is there already
- * stays as it is, with all that initiators have reserved.
+ * Applies the targets of a node's configuration file. LUNs and initiators that the file omits are
+ * removed, and LUNs that already match keep their reservations.
+ *
+ * <p>The file is applied only when the node starts. Afterwards the stored targets are
+ * authoritative, so that a failover to a node with a different file changes nothing.
  *
  * <p>Threading: any thread.
  */
@@ -27,6 +34,15 @@ public final class WantedTargets {
   private final TargetOperations operations;
   private final LunArrays arrays;
 
+  /** The configured LUNs that could not be mapped yet, in the order of the file. */
+  private final Set<TargetChange.Map> pending = new CopyOnWriteArraySet<>();
+
+  /** Whether this process has already applied its file or decided not to. */
+  private boolean started;
+
+  /** The entries that other heads dispute; see {@link #compareWithOtherHeads}. */
+  private Set<String> disputed = Set.of();
+
   public WantedTargets(List<WantedTarget> wanted, NodeTargets targets) {
     this.wanted = wanted;
     this.known = targets.known();
@@ -35,18 +51,102 @@ public final class WantedTargets {
   }
 
   /**
+   * Makes {@link #applyOnce} skip each entry that has not been edited since this node's previous
+   * start and differs from another head's. Otherwise the order in which the nodes boot would decide
+   * which file wins.
+   */
+  public synchronized void compareWithOtherHeads(SharedTargets shared) throws IOException {
+    if (!wanted.isEmpty()) {
+      disputed = ConfigDigests.disputed(shared, known.node(), wanted);
+    }
+  }
+
+  /** Records in the cluster that this node has started with its present entries. */
+  public void recordStart(SharedTargets shared) throws IOException {
+    if (!wanted.isEmpty()) {
+      ConfigDigests.record(shared, known.node(), wanted);
+    }
+  }
+
+  /**
+   * Applies the file on the first call, unless {@link #adoptRunning} was called before.
+   *
+   * @return the arrays whose LUNs are still pending
+   */
+  public synchronized Set<String> applyOnce() throws IOException {
+    return started ? pending.stream().map(TargetChange.Map::array).collect(toSet()) : apply();
+  }
+
+  /** Keeps the targets as another head has served them, and warns where the file differs. */
+  public synchronized void adoptRunning() {
+    started = true;
+    pending.clear();
+    wanted.forEach(this::warnIfDifferent);
+  }
+
+  private void warnIfDifferent(WantedTarget one) {
+    if (known.all().stream().noneMatch(one::matches)) {
+      LOG.log(
+          Level.WARNING,
+          "the configuration file of node {0} differs from the cluster for target {1}, and the cluster keeps its settings; change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
+          known.node(),
+          one.name());
+    }
+  }
+
+  /** Drops the pending LUNs that an operator's successful command has superseded. */
+  public void changed(TargetChange change) {
+    if (change instanceof TargetChange.Map map) {
+      pending.removeIf(lun -> lun.array().equals(map.array()));
+    } else if (change instanceof TargetChange.Delete) {
+      pending.removeIf(lun -> lun.target().equals(change.target()));
+    }
+  }
+
+  /** Returns the configuration that reproduces all current targets, including pending LUNs. */
+  public List<WantedTarget> current() {
+    return known.all().stream().map(this::current).toList();
+  }
+
+  private WantedTarget current(TargetRecord target) {
+    String name = target.name();
+    Stream<TargetChange.Map> waiting =
+        pending.stream()
+            .filter(lun -> lun.target().equals(name) && !isMapped(lun.array()))
+            .filter(lun -> lun.lun().stream().noneMatch(target.numbers()::contains));
+    return new WantedTarget(
+        name,
+        target.mode(),
+        Stream.concat(target.luns().stream().map(lun -> lun.command(name)), waiting).toList(),
+        target.initiators().stream()
+            .map(one -> new TargetChange.Allow(name, one.name(), one.chap(), one.mutual()))
+            .toList());
+  }
+
+  private boolean isMapped(String array) {
+    return known.all().stream()
+        .flatMap(target -> target.luns().stream())
+        .anyMatch(lun -> lun.array().equals(array));
+  }
+
+  /**
    * Does all that can be done when the node starts.
    *
    * @return arrays that are to be LUNs and are not in use yet
    */
-  public synchronized Set<String> apply() throws IOException {
+  synchronized Set<String> apply() throws IOException {
     Set<String> missing = new LinkedHashSet<>();
     for (WantedTarget one : wanted) {
+      if (disputed.contains(one.name()) && known.here(one.name()).isPresent()) {
+        warnIfDifferent(one);
+        continue;
+      }
       make(one);
       operations.allowOnly(
           one.name(), one.initiators().stream().map(TargetRecord.Initiator::of).toList());
       applyLuns(one, missing);
     }
+    started = true;
     return missing;
   }
 
@@ -136,13 +236,16 @@ public final class WantedTargets {
       WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
       throws IOException {
     if (isThere(map)) {
+      pending.remove(map);
       return true;
     }
+    pending.add(map);
     if (inUse(map.array()).isEmpty()) {
       return false;
     }
     try {
       var _ = operations.change(numbered(one, map, former));
+      pending.remove(map);
     } catch (CommandException e) {
       if (e.code() != ExitCode.PROTECTED) {
         throw e;
@@ -192,7 +295,7 @@ public final class WantedTargets {
   public synchronized void arrived(String array) throws IOException {
     for (WantedTarget one : wanted) {
       for (TargetChange.Map map : one.luns()) {
-        if (map.array().equals(array) && !isThere(map)) {
+        if (map.array().equals(array) && pending.contains(map)) {
           var _ = makeLun(one, map, formerNumbers(one));
         }
       }

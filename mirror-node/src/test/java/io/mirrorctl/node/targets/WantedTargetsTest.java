@@ -135,4 +135,22 @@ class WantedTargetsTest extends OneNode {
       node.end();
     }
   }
+
+  @Test
+  void aPendingLunIsSavedAndAnUnmappedOneDoesNotReturn() throws IOException {
+    try (NodeTargets targets = open()) {
+      var wanted =
+          new WantedTargets(List.of(new WantedTarget(DISKS, List.of(map()), List.of())), targets);
+      arrays.inUse = false;
+      assertThat(wanted.applyOnce()).containsExactly("vol");
+      assertThat(wanted.current().getFirst().luns()).containsExactly(map());
+
+      arrays.inUse = true;
+      wanted.arrived("vol");
+      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      wanted.arrived("vol");
+      assertThat(wanted.applyOnce()).as("after the node has rejoined its cluster").isEmpty();
+      assertThat(wanted.current().getFirst().luns()).isEmpty();
+    }
+  }
 }

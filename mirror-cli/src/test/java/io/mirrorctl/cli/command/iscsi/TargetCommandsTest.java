@@ -5,7 +5,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.command.config.NodeFile;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Env;
@@ -14,6 +16,9 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetRecord.Proof;
+import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -21,6 +26,8 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -309,5 +316,63 @@ class TargetCommandsTest {
         Cli.run("node", "--name", "n1", "--iscsi-sessions", "0", "--check"),
         ExitCode.USAGE,
         "--iscsi-sessions takes a number above 0");
+  }
+
+  @Test
+  void configSavesEverythingThatCommandsHaveSet() throws Exception {
+    Path chap = secret("chap", "a long enough secret");
+    Path mutual = secret("mutual", "another long secret");
+    Path file = directory.resolve("n1.yaml");
+    try (NodeRig node = NodeRig.start(directory)) {
+      node.mirror();
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "create", DISKS + "2"));
+      done(
+          node.run(
+              "target",
+              "map",
+              DISKS,
+              "m",
+              "--lun=7",
+              "--block-size=4096",
+              "--thick",
+              "--removable",
+              "--read-only",
+              "--shared-with-nbd"));
+      done(
+          node.run(
+              "target",
+              "allow",
+              DISKS,
+              HOST,
+              "--chap-user=007",
+              "--chap-secret-file=" + chap,
+              "--mutual-user=null",
+              "--mutual-secret-file=" + mutual));
+      Files.writeString(file, done(node.run("config")));
+    }
+    var lun =
+        new TargetChange.Map(
+            DISKS,
+            "m",
+            OptionalInt.of(7),
+            Optional.of(false),
+            true,
+            true,
+            OptionalInt.of(4096),
+            true,
+            false,
+            false);
+    var host =
+        new TargetChange.Allow(
+            DISKS,
+            HOST,
+            Optional.of(new Proof("007", chap.toString())),
+            Optional.of(new Proof("null", mutual.toString())));
+    var command = Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
+    assertThat(NodeFile.read(file, command).targets())
+        .containsExactly(
+            new WantedTarget(DISKS, List.of(lun), List.of(host)),
+            new WantedTarget(DISKS + "2", List.of(), List.of()));
   }
 }

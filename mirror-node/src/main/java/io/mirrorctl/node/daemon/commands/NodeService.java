@@ -78,7 +78,7 @@ public final class NodeService {
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
     this.waits = new Waits(arrays, slots, events, env);
     this.monitoring = new Monitoring(arrays, scans, slots, iscsi, events, env);
-    this.config = new PresentConfig(config, arrays, scans, nbd);
+    this.config = new PresentConfig(config, arrays, scans, iscsi, nbd);
   }
 
   /** Carries a request out and returns the answer. */

@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskPatterns;
 import io.mirrorctl.node.daemon.disks.Reassembly;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -31,7 +32,11 @@ import java.util.function.Supplier;
  * @param nbd where the node offers its arrays, with the ports that the system chose
  */
 record PresentConfig(
-    NodeConfig config, NodeArrays arrays, Scans scans, Supplier<List<Endpoint>> nbd) {
+    NodeConfig config,
+    NodeArrays arrays,
+    Scans scans,
+    NodeIscsi iscsi,
+    Supplier<List<Endpoint>> nbd) {
   private static final String NBD = "nbd";
 
   /** The keys of the file, in order, with their values. */
@@ -45,14 +50,15 @@ record PresentConfig(
     Set<String> disks = new LinkedHashSet<>();
     config.scan().disks().stream().map(PresentConfig::lasting).forEach(disks::add);
     List<Map<String, Object>> entries = wanted(disks).stream().map(PresentConfig::entry).toList();
-    Object targets = keys.remove("targets");
+    keys.remove("targets");
+    List<Map<String, Object>> targets = iscsi.configEntries();
     if (!disks.isEmpty()) {
       keys.put("disks", disks);
     }
     if (!entries.isEmpty()) {
       keys.put("arrays", entries);
     }
-    if (targets != null) {
+    if (!targets.isEmpty()) {
       keys.put("targets", targets);
     }
     return keys;

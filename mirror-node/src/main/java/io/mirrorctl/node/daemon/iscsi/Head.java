@@ -56,7 +56,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
   private final String name;
   private final NodeTargets targets;
   private final Portals portals;
-  private final Optional<WantedTargets> wanted;
+  private final WantedTargets wanted;
   private final Optional<LinkConfig> interlink;
   private final EventFeed events;
   private final HeadNews news;
@@ -72,7 +72,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       String name,
       NodeTargets targets,
       Portals portals,
-      Optional<WantedTargets> wanted,
+      WantedTargets wanted,
       Optional<LinkConfig> interlink,
       EventFeed events,
       Env env) {
@@ -93,6 +93,8 @@ final class Head implements ClusterMembership.Tenant, Closeable {
    * @throws IOException if it has to serve and cannot
    */
   void begin(ClusterNode node, BooleanSupplier unwanted) throws IOException {
+    var shared = new SharedTargets(node.lockspaces());
+    wanted.compareWithOtherHeads(shared);
     Term first = new Term(node);
     begin(first);
     try {
@@ -107,6 +109,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       Thread.currentThread().interrupt();
       throw (IOException) new InterruptedIOException("interrupted").initCause(e);
     }
+    wanted.recordStart(shared);
   }
 
   private synchronized void begin(Term next) {
@@ -331,6 +334,9 @@ final class Head implements ClusterMembership.Tenant, Closeable {
           "node {0} stands by: {1} serves iSCSI",
           name,
           targets.known().head().orElse("another node"));
+      if (targets.known().head().filter(head -> !head.equals(name)).isPresent()) {
+        wanted.adoptRunning();
+      }
       decided.complete(null);
       CompletableFuture.anyOf(taken, over).join();
       return !over.isDone() && taken.join() instanceof LockOutcome.Granted;
@@ -352,8 +358,11 @@ final class Head implements ClusterMembership.Tenant, Closeable {
           busy.remove(Portals.Side.SINGLE);
         });
         targets.begin(gates, shared, this::isHead);
-        if (wanted.isPresent()) {
-          inReverse.register(WantedLuns.make(wanted.get(), events, env));
+        boolean isStartup = !decided.isDone();
+        if (isStartup || shared.wasInterrupted(name)) {
+          inReverse.register(WantedLuns.make(wanted, events, env));
+        } else {
+          wanted.adoptRunning(); // A failover changes neither LUNs nor access rights.
         }
         awaitArrays(() -> targets.isReady() || !isHead());
         inReverse.register(() -> {

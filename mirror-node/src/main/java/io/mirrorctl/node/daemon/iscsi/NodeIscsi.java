@@ -19,6 +19,7 @@ import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.NodeTargets.LoginReport;
 import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetKeys;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTarget;
 import io.mirrorctl.node.targets.WantedTargets;
@@ -79,10 +80,7 @@ public final class NodeIscsi implements Closeable {
         targets
             .filter(_ -> !config.portals().isEmpty())
             .map(all -> new Portals(config, node.allowed(), all, env));
-    this.wanted =
-        targets
-            .filter(_ -> !config.wanted().isEmpty())
-            .map(all -> new WantedTargets(config.wanted(), all));
+    this.wanted = targets.map(all -> new WantedTargets(config.wanted(), all));
   }
 
   /** Reports refused logins and lost sessions as events. */
@@ -167,7 +165,13 @@ public final class NodeIscsi implements Closeable {
     if (portals.isPresent() && membership.isPresent()) {
       var next =
           new Head(
-              name, targets.orElseThrow(), portals.get(), wanted, config.interlink(), events, env);
+              name,
+              targets.orElseThrow(),
+              portals.get(),
+              wanted.orElseThrow(),
+              config.interlink(),
+              events,
+              env);
       head = next;
       next.begin(membership.get().node(), unwanted);
     } else if (portals.isPresent()) {
@@ -197,10 +201,22 @@ public final class NodeIscsi implements Closeable {
   /** Changes a target; says what was done, and whether the next start undoes it. */
   public String change(TargetChange change) throws IOException, InterruptedException {
     String done = targets().operations().change(change);
+    wanted.orElseThrow().changed(change);
     return config.wanted().stream().map(WantedTarget::name).anyMatch(change.target()::equals)
         ? done
-            + "; the configuration file names this target, and undoes that at the node's next start: write it there, too"
+            + "; the configuration file names this target, so the node's next start can undo this change: save it with mirrorctl config"
         : done;
+  }
+
+  /**
+   * Returns the entries for {@code targets} in a configuration file that reproduces the current
+   * state. A cluster node without portals has none, because it cannot start with such entries.
+   */
+  public List<Map<String, Object>> configEntries() {
+    if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {
+      return List.of();
+    }
+    return wanted.get().current().stream().map(TargetKeys::of).toList();
   }
 
   public List<TargetStatus> list() {

@@ -21,7 +21,7 @@ final class WantedLuns {
 
   /** Returns what ends the waiting for arrays. */
   static Closeable make(WantedTargets wanted, EventFeed events, Env env) throws IOException {
-    Set<String> missing = wanted.apply();
+    Set<String> missing = wanted.applyOnce();
     if (missing.isEmpty()) {
       return () -> {};
     }

@@ -1,0 +1,57 @@
+package io.mirrorctl.node.targets;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.hash.Hashing;
+import java.io.IOException;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * Records with which target entries each head of a cluster last started. A head's record has one
+ * line for each target, with its name and a digest of its entry (docs/reference/formats.md).
+ */
+final class ConfigDigests {
+  private static final String HEADER = "mirrorctl-configured 1\n";
+
+  private ConfigDigests() {}
+
+  /** Returns the targets whose entries are unchanged on this node and differ on another one. */
+  static Set<String> disputed(SharedTargets shared, String node, List<WantedTarget> entries)
+      throws IOException {
+    Map<String, String> records = shared.configDigests();
+    List<String> own = records.getOrDefault(digest(node), HEADER).lines().toList();
+    List<String> all = records.values().stream().flatMap(String::lines).toList();
+    Set<String> disputed = new HashSet<>();
+    for (WantedTarget entry : entries) {
+      String line = line(entry);
+      if (own.contains(line)
+          && all.stream()
+              .anyMatch(other -> other.startsWith(entry.name() + " ") && !other.equals(line))) {
+        disputed.add(entry.name());
+      }
+    }
+    return disputed;
+  }
+
+  /** Replaces the record of a node. */
+  static void record(SharedTargets shared, String node, List<WantedTarget> entries)
+      throws IOException {
+    var text = new StringBuilder(HEADER);
+    entries.forEach(entry -> text.append(line(entry)).append('\n'));
+    shared.putConfigDigests(digest(node), text.toString());
+  }
+
+  private static String line(WantedTarget entry) {
+    return entry.name()
+        + " "
+        + digest(JsonMapper.shared().writeValueAsString(TargetKeys.of(entry)));
+  }
+
+  private static String digest(String text) {
+    return Hashing.sha256().hashString(text, UTF_8).toString().substring(0, 16);
+  }
+}

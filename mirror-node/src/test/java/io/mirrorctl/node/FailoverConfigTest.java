@@ -1,0 +1,73 @@
+package io.mirrorctl.node;
+
+import static io.mirrorctl.node.IscsiHosts.TARGET;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.node.IscsiHosts.Host;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.TargetStatus;
+import io.mirrorctl.node.targets.WantedTarget;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Tests heads whose configuration files disagree. */
+@Tag("slow")
+class FailoverConfigTest {
+  private static final String HOST = "iqn.2026-01.com.example:host";
+
+  @TempDir private Path directory;
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void anOutdatedFileChangesNothingUntilItIsEdited(boolean joint) throws Exception {
+    TargetConfig outdated = config(joint, TargetChange.ANY);
+    try (var hosts = new IscsiHosts(directory, true)) {
+      Host a = hosts.start("a", config(joint, HOST, IscsiHosts.map()));
+      Host b = hosts.start("b", outdated);
+      assertThat(b.node.ask(new NodeRequest.Config()).get("targets"))
+          .isNotNull()
+          .isEqualTo(a.node.ask(new NodeRequest.Config()).get("targets"));
+
+      a.node.close();
+      await().atMost(GiveUp.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
+      assertServesOnly(b, HOST);
+
+      b.node.close();
+      Host restarted = hosts.start("b", outdated);
+      assertServesOnly(restarted, HOST);
+
+      restarted.node.close();
+      Host edited = hosts.start("b", config(joint, HOST + "2", IscsiHosts.map()));
+      await().atMost(GiveUp.AFTER).untilAsserted(() -> assertServesOnly(edited, HOST + "2"));
+    }
+  }
+
+  private static void assertServesOnly(Host head, String initiator) throws IOException {
+    TargetStatus target = head.node.ask(new NodeRequest.Targets()).getFirst();
+    assertThat(target.luns()).extracting(TargetStatus.Lun::array).containsExactly("vol");
+    assertThat(target.initiators())
+        .extracting(TargetStatus.Allowed::name)
+        .containsExactly(initiator);
+  }
+
+  private static TargetConfig config(boolean joint, String initiator, TargetChange.Map... luns) {
+    var target =
+        new WantedTarget(
+            TARGET,
+            joint ? Optional.of(TargetMode.ACTIVE_ACTIVE) : Optional.empty(),
+            List.of(luns),
+            List.of(new TargetChange.Allow(TARGET, initiator)));
+    return new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(target));
+  }
+}
