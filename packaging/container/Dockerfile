@@ -1,8 +1,9 @@
-# mirrorctl, for nodes, disk servers and commands; see docs/install.md. In a checkout, after mvn package -DskipTests:
+# This image runs nodes, disk servers and commands; see docs/install.md. To build it from a checkout, run
+# mvn package -DskipTests, and then:
 #
 #   docker build -f packaging/container/Dockerfile -t mirrorctl .
 #
-# BASE needs glibc, bash and a Java 25.
+# The BASE image must provide glibc, bash and Java 25.
 ARG BASE=eclipse-temurin:25-jre
 FROM ${BASE}
 
@@ -14,15 +15,15 @@ COPY mirror-cli/target/lib /opt/mirrorctl/lib
 COPY packaging/container/health mirror-cli/bin/mirrorctl /opt/mirrorctl/bin/
 COPY mirror-cli/target/mirror-cli-*.jar /opt/mirrorctl/mirror-cli.jar
 
-# XDG_STATE_HOME: state is in /var/lib/mirrorctl, whatever user runs the container.
-# MIRRORCTL_HTTP: the health check asks there, so set this instead of http: in a configuration file. It asks for
-# /health, as a node that is not /ready may wait for ZooKeeper or a disk, and a restart does not help.
+# XDG_STATE_HOME keeps the state in /var/lib/mirrorctl regardless of which user runs the container.
+# The health check connects to MIRRORCTL_HTTP, so set that variable instead of "http:" in a configuration file.
+# It requests /health rather than /ready, because a restart does not help a node that waits for ZooKeeper or a disk.
 ENV PATH=/opt/mirrorctl/bin:$PATH \
     XDG_STATE_HOME=/var/lib \
     MIRRORCTL_SOCKET=/run/mirrorctl/node.sock \
     MIRRORCTL_HTTP=:9809
 
-# by which nodes and commands start faster
+# A class data archive shortens the startup time of nodes and commands.
 RUN mirrorctl archive-classes
 
 USER mirrorctl

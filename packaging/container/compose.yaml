@@ -1,9 +1,9 @@
-# Three nodes that share the mirror vol, with three ZooKeeper servers, all on one host. First create the array:
+# Runs three nodes that share the array "vol", and three ZooKeeper servers, on one host. To create and start the array:
 #   docker compose run --rm --no-deps --entrypoint sh n1 -c \
 #       'truncate -s 1G /disks/a /disks/b && mirrorctl create vol /disks/a /disks/b --cluster lab --assume-clean'
 #   docker compose up -d
 #   docker compose exec n1 mirrorctl status
-# The array is at nbd://127.0.0.1:10809/vol, and through the other nodes at ports 10810 and 10811.
+# The array is available at nbd://127.0.0.1:10809/vol, and through the other nodes at ports 10810 and 10811.
 x-zookeeper: &zookeeper
   image: ${ZOOKEEPER_IMAGE:-zookeeper:3.9}
   restart: on-failure
@@ -12,7 +12,7 @@ x-zookeeper: &zookeeper
 
 x-node: &node
   image: ${MIRRORCTL_IMAGE:-mirrorctl}
-  init: true # ends processes that a fence command leaves
+  init: true # reaps processes that a fence command leaves behind
   restart: on-failure
   stop_grace_period: 150s
   networks: [clients, ensemble]
@@ -44,7 +44,7 @@ services:
 
 networks:
   clients:
-  ensemble: # nobody else has to reach ZooKeeper
+  ensemble: # only the nodes need to reach ZooKeeper
     internal: true
 
 volumes:

@@ -1,4 +1,4 @@
-# Two nodes that share the mirror vol, on Kubernetes. Fill in the image, the ZooKeeper servers and the disks, then:
+# Runs two nodes that share the array "vol" on Kubernetes. Set the image, the ZooKeeper servers and the disks, and run:
 #   kubectl apply -f statefulset.yaml
 #   kubectl exec mirrorctl-0 -- mirrorctl create vol nbd://disk-a:10810 nbd://disk-b:10810 --cluster lab
 apiVersion: v1
@@ -12,10 +12,10 @@ data:
     nbd: 0.0.0.0:10809 # every pod can write to the array; see docs/security.md
     arrays:
       - name: vol
-        disks: ["nbd://disk-a:10810", "nbd://disk-b:10810"] # run mirrorctl serve-disk there
+        disks: ["nbd://disk-a:10810", "nbd://disk-b:10810"] # these hosts run mirrorctl serve-disk
 ---
 apiVersion: v1
-kind: Service # a node is at nbd://mirrorctl-0.mirrorctl/vol
+kind: Service # gives each node a URL such as nbd://mirrorctl-0.mirrorctl/vol
 metadata:
   name: mirrorctl
 spec:
