@@ -209,6 +209,7 @@ class ManualIT {
     HostNeeds.requirePrograms("qemu-system-x86_64", "iscsi-inq");
     HostNeeds.requireQemuWithIscsi();
     String iqn = "iqn.2026-01.com.example:";
+    String guest = Manual.block("iscsi.md", "qemu-system").strip();
 
     String printed =
         type(
@@ -219,18 +220,31 @@ class ManualIT {
             "ready n1.log",
             Manual.block("iscsi.md", "shared vol"),
             Manual.block("iscsi.md", "--chap-secret-file"),
-            "mirrorctl target allow %sshared %svm1".formatted(iqn, iqn),
-            "printf 'info block\\nquit\\n' | "
-                + Manual.block("iscsi.md", "qemu-system").strip().replace(":disks/", ":shared/")
-                + " -S -nodefaults -display none -monitor stdio",
+            listDisks(
+                guest
+                    .replace(":disks/", ":shared/")
+                    .replace(
+                        "-iscsi initiator-name=%svm1".formatted(iqn),
+                        Manual.block("iscsi.md", "password-secret").strip())),
             "iscsi-inq -i iqn.1993-08.org.debian:01:host1"
                 + " iscsi://host1%%$(cat /etc/mirrorctl/host1.secret)@10.0.0.9/%sshared/0"
                     .formatted(iqn),
+            "mirrorctl target unmap %sshared 0".formatted(iqn),
+            Manual.block("iscsi.md", "disks vol"),
+            listDisks(guest),
             Manual.block("monitoring.md", "mirrorctl why"));
 
     assertThat(printed)
-        .contains("vol is LUN 0", "ide0-hd0", "Vendor:MIRRORCT", "[2/2] [UU]")
+        .containsSubsequence(
+            "vol is LUN 0", "ide0-hd0", "Vendor:MIRRORCT", "vol is LUN 0", "ide0-hd0", "[2/2] [UU]")
         .containsPattern("n1 .* up");
+  }
+
+  /** Extends a QEMU command so that it lists the guest's disks and exits. */
+  private static String listDisks(String qemu) {
+    return "printf 'info block\\nquit\\n' | "
+        + qemu
+        + " -S -nodefaults -display none -monitor stdio";
   }
 
   @Test

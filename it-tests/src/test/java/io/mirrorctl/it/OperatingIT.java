@@ -22,7 +22,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /**
  * Types the commands of the manual's examples, each page in one shell, and compares what they print
  * with the page. In a console block, a line that begins with {@code $} is a command. So is one in a
- * comment, which prints nothing.
+ * comment, which prints nothing. An output line {@code ...} stands for one or more omitted lines.
  */
 @Tag("slow")
 class OperatingIT {
@@ -36,6 +36,7 @@ class OperatingIT {
   private static final Pattern VARIES =
       Pattern.compile(
           "\\b[0-9a-f]{8}(:[0-9a-f]{8}){3}\\b" // UUIDs
+              + "|(?m:^)\\d(?= +n\\d )" // node numbers, which depend on the order of joining
               + "|\\b\\d{4}-\\d\\d-\\d\\dT[0-9:.]+Z");
 
   /** Said only by what takes a while. */
@@ -68,12 +69,20 @@ class OperatingIT {
       Step step = steps.get(i);
       all.assertThat(i < printed.size() ? sameInEveryRun(printed.get(i)) : "it was not reached")
           .as("%s:%d: $ %s", document, step.line, step.command)
-          .isEqualTo(sameInEveryRun(step.output));
+          .matches(expectedOutput(step));
     }
     if (!all.wasSuccess()) {
       printLogs();
     }
     all.assertAll();
+  }
+
+  /** Returns a pattern for the step's output. Omitted lines must not be error messages. */
+  private static String expectedOutput(Step step) {
+    return sameInEveryRun(step.output)
+        .lines()
+        .map(line -> line.equals("...") ? "(?:(?!mirrorctl: ).*\n)+" : Pattern.quote(line) + "\n")
+        .collect(joining());
   }
 
   private static List<Step> steps(List<String> lines) {
