@@ -72,7 +72,7 @@ class CommandsIT {
     assertThat(output.status()).isEqualTo(2);
     assertThat(output.out()).isEmpty();
     assertThat(output.err())
-        .startsWith("mirrorctl: no command exmaine; did you mean examine?")
+        .startsWith("mirrorctl: unknown command exmaine; did you mean examine?")
         .hasLineCount(1);
   }
 

@@ -61,16 +61,16 @@ class DemoIT {
         .allSatisfy(line -> assertThat(line).hasSizeLessThan(80));
     assertThat(inOneLine(run.out()))
         .contains(
-            "Two files play the disks",
-            "have it in use at the same time",
-            "read back through n2",
+            "Two files act as shared disks",
+            "use the mirror concurrently",
+            "reads it back through n2",
             "SIGKILL in mid-write",
-            "n2 gives back at once all that was acknowledged",
+            "n2 immediately returns all acknowledged data",
             "of 48 chunks of 1 MiB",
-            "n2 has taken over what n1 left",
-            "n2 gives back the same as before the recovery",
-            "The writer goes on through n2",
-            "compared byte by byte: equal")
+            "n2 took over from n1",
+            "n2 returns the same data as before the resync",
+            "finishes writing through n2",
+            "byte by byte. Their data is identical")
         .containsPattern("All of it held\\. It took [0-9.]+ s\\. Now try it yourself\\.");
     assertThat(run.err()).containsPattern("resync: [0-9]+ %");
     assertThat(scratch).isEmptyDirectory();
@@ -85,8 +85,8 @@ class DemoIT {
     assertThat(inOneLine(run.err()))
         .contains(
             "The disks differ in 32 places",
-            "gets the right data: SHA-256 equal",
-            "n1 is stopped and the disks are compared byte by byte: equal");
+            "gets the correct data: the SHA-256 matches",
+            "stops n1 and compares the disks byte by byte. Their data is identical");
     var outcome = JsonMapper.shared().readTree(run.out());
     assertThat(outcome.get("mendedByReads").asInt())
         .isPositive()
@@ -103,11 +103,11 @@ class DemoIT {
     assertThat(inOneLine(run.err()))
         .contains(
             "An initiator has logged in to both",
-            "In mid-write n1 gets SIGKILL",
-            "The writer went on by n2",
-            "n2 gives back every acknowledged block",
-            "n2 has taken over what n1 left",
-            "compared byte by byte: equal");
+            "kills n1 with SIGKILL in mid-write",
+            "continued through n2",
+            "n2 returns every acknowledged block",
+            "n2 took over from n1",
+            "byte by byte. Their data is identical");
     var json = JsonMapper.shared().readTree(run.out());
     assertThat(json.get("bytes").asLong()).isEqualTo(16 << 20);
     assertThat(json.get("acknowledgedBytes").asLong()).isBetween(4L << 20, 15L << 20);

@@ -21,7 +21,7 @@ class SoakIT {
     var run = mirrorctl("soak", "--minutes", 1, "--verbose").limit(LIMIT).runToAnyEnd();
 
     assertThat(run.status()).as(run.toString()).isZero();
-    assertThat(run.out()).contains("held: nothing was lost").containsPattern("Faults : [1-9]");
+    assertThat(run.out()).contains("passed: no data was lost").containsPattern("Faults : [1-9]");
     System.out.println(run.out());
   }
 }

@@ -252,7 +252,7 @@ class TlsIT {
     assertRefused(
         command(List.of("--disk-tls-cert", tls.authority()), "examine", url),
         2,
-        "--disk-tls-cert and --disk-tls-key need each other");
+        "--disk-tls-cert and --disk-tls-key must be used together");
     assertThat(
             command(
                     tls.ofDisks(),

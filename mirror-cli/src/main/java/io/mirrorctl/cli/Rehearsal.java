@@ -95,14 +95,15 @@ final class Rehearsal {
           }
         });
     if (new BufferedReader(said).readLine() == null) {
-      throw new IOException("the node does not serve");
+      throw new IOException("the node did not start serving");
     }
   }
 
   private static void command(String... arguments) throws IOException {
     int status = execute(new PrintWriter(new StringWriter()), arguments);
     if (status != 0) {
-      throw new IOException("%s ended with %d".formatted(String.join(" ", arguments), status));
+      throw new IOException(
+          "%s exited with status %d".formatted(String.join(" ", arguments), status));
     }
   }
 

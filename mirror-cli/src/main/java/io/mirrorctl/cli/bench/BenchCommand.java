@@ -20,9 +20,10 @@ import picocli.CommandLine.Option;
 @Command(
     name = "bench",
     description = {
-      "Measure what mirroring costs on this host.",
-      "It uses a mirror of two new files, and in turn with it one plain file beside them."
-          + " To compare nodes with other NBD servers see docs/evidence.md."
+      "Measure the overhead of mirroring on this host.",
+      "The benchmark alternates between a mirror of two new files and a plain file in"
+          + " the same directory. For a comparison with other NBD servers, see"
+          + " docs/evidence.md."
     })
 public final class BenchCommand extends Subcommand {
   private static final ByteSize LEAST = new ByteSize(16 << 20);
@@ -31,14 +32,16 @@ public final class BenchCommand extends Subcommand {
       names = "--dir",
       paramLabel = "DIR",
       defaultValue = ".",
-      description = "Where the files go, on the disk to be measured (default: this directory).")
+      description =
+          "The directory for the test files, on the disk to be measured (default: the"
+              + " current directory).")
   private Path directory;
 
   @Option(
       names = "--size",
       paramLabel = "SIZE",
       defaultValue = "256M",
-      description = "Of each of the three files (default: ${DEFAULT-VALUE}).")
+      description = "The size of each of the three files (default: ${DEFAULT-VALUE}).")
   private ByteSize size;
 
   @Option(
@@ -46,13 +49,15 @@ public final class BenchCommand extends Subcommand {
       paramLabel = "TIME",
       defaultValue = "1s",
       description =
-          "For each kind of request and each of the two, five times (default: ${DEFAULT-VALUE}).")
+          "The duration of one measurement. Each workload is measured five times on both"
+              + " the mirror and the plain file (default: ${DEFAULT-VALUE}).")
   private String time;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (size.isMax() || size.bytes() < LEAST.bytes()) {
-      throw usage("--size %s: from %s on, and no more than there is room for", size, LEAST);
+      throw usage(
+          "--size %s: specify a size of at least %s that fits in the free space", size, LEAST);
     }
     Duration turn = time("--time", time);
     Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
@@ -90,7 +95,7 @@ public final class BenchCommand extends Subcommand {
     return Report.builder()
         .field("request", "Requests", kind)
         .field("bytes", "Size", load.bytes(), ByteSize.text(load.bytes()))
-        .field("atOnce", "At once", load.atOnce())
+        .field("atOnce", "Depth", load.atOnce())
         .field("plainPerSecond", "Plain/s", Math.round(result.plain()))
         .field("mirrorPerSecond", "Mirror/s", Math.round(result.mirror()))
         .field(

@@ -52,7 +52,7 @@ enum CommandGroup {
       ArrayCommands.Wait.class),
   USE("Use an array on this host", AttachCommand.class, DetachCommand.class),
   DISKS(
-      "Disks of an array",
+      "Member disks",
       MemberCommands.Add.class,
       MemberCommands.ReAdd.class,
       MemberCommands.Replace.class,
@@ -60,7 +60,7 @@ enum CommandGroup {
       MemberCommands.Remove.class,
       MemberCommands.Confirm.class),
   METADATA(
-      "What is on a disk, without a node",
+      "On-disk data and metadata (no node required)",
       ExamineCommand.class,
       ExamineBitmapCommand.class,
       CompareCommand.class,
@@ -80,7 +80,7 @@ enum CommandGroup {
       ClusterCommands.Leave.class,
       ClusterCommands.Regroup.class,
       ClusterCommands.QuorumOwner.class),
-  WATCH("See what happens, and why", MonitorCommand.class, WhyCommand.class, LocksCommand.class),
+  WATCH("Monitor and diagnose", MonitorCommand.class, WhyCommand.class, LocksCommand.class),
   PROVE("Measure and test", BenchCommand.class, SoakCommand.class, SimulateCommand.class),
   SHELL("Help", HelpCommand.class, CompletionCommand.class, CompletionCommand.Words.class);
 

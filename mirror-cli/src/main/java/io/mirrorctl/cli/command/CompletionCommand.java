@@ -17,9 +17,9 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "completion",
     description = {
-      "Print a script for TAB in bash or zsh.",
-      "It completes commands and options, and the names of arrays, their disks and nodes,"
-          + " for which it asks the node."
+      "Print a tab completion script for bash or zsh.",
+      "The script completes commands and options. It also queries the node to"
+          + " complete the names of arrays, disks and nodes."
     },
     footer = {
       "",
@@ -49,7 +49,7 @@ final class CompletionCommand extends Subcommand {
   @Command(
       name = "completion-words",
       hidden = true,
-      description = "For the script of completion: print names that the node knows, one a line.")
+      description = "Print the names that the node knows, one per line, for the completion script.")
   static final class Words extends NodeSubcommand {
     /** What there are names of. */
     enum Kind {
@@ -65,7 +65,7 @@ final class CompletionCommand extends Subcommand {
         index = "1",
         arity = "0..1",
         paramLabel = "ARRAY",
-        description = "Whose disks; without it nobody's.")
+        description = "The array whose disks are listed. If it is omitted, no disks are listed.")
     private Optional<String> array;
 
     @Override

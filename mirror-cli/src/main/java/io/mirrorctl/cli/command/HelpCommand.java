@@ -13,7 +13,10 @@ import picocli.CommandLine.Parameters;
 
 @Command(
     name = "help",
-    description = {"Explain a command or a concept.", "Without TOPIC it lists both."})
+    description = {
+      "Explain a command or a concept.",
+      "Without TOPIC, all commands and topics are listed."
+    })
 final class HelpCommand extends Subcommand {
   @Parameters(
       arity = "0..1",
@@ -45,7 +48,7 @@ final class HelpCommand extends Subcommand {
     Optional<String> text = HelpTopics.text(word);
     if (text.isEmpty() && command == null) {
       throw usage(
-          "there is no command and no topic %s; topics are %s",
+          "unknown command or topic %s; the topics are %s",
           word, String.join(", ", HelpTopics.NAMES));
     }
     text.ifPresent(out::print);

@@ -65,7 +65,7 @@ public final class ManPages {
       page.entry(bold(command.name()), List.of(command.usageMessage().description()[0]));
     }
     page.section("TOPICS");
-    page.paragraph("mirrorctl help TOPIC explains:");
+    page.paragraph("mirrorctl help TOPIC explains these topics:");
     for (String topic : HelpTopics.NAMES) {
       String about = HelpTopics.text(topic).orElseThrow().lines().findFirst().orElseThrow();
       page.entry(bold(topic), List.of(about));
@@ -73,7 +73,7 @@ public final class ManPages {
     options(root, page);
     page.section("ENVIRONMENT");
     page.entry(
-        bold("MIRRORCTL_SOCKET"), List.of("The node's control socket, if there is no --socket."));
+        bold("MIRRORCTL_SOCKET"), List.of("The node's control socket, unless --socket is given."));
     end(root, page, List.of());
     return page.text();
   }

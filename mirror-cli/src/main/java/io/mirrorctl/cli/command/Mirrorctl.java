@@ -32,7 +32,7 @@ import picocli.CommandLine.Spec;
     mixinStandardHelpOptions = true,
     usageHelpAutoWidth = true,
     scope = ScopeType.INHERIT,
-    exitCodeListHeading = "%nExit codes:%n",
+    exitCodeListHeading = "%nExit status:%n",
     footer = {
       "",
       "mirrorctl help TOPIC explains bitmaps, slots, fencing and more; mirrorctl help lists all"
@@ -44,16 +44,16 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   @Option(
       names = "--debug",
       scope = ScopeType.INHERIT,
-      description = "Log more, and on an error print where it arose.")
+      description = "Enable debug logging, and print a stack trace on errors.")
   private boolean debug;
 
-  @Option(names = "--json", scope = ScopeType.INHERIT, description = "Print JSON, for programs.")
+  @Option(names = "--json", scope = ScopeType.INHERIT, description = "Print the result as JSON.")
   private boolean json;
 
   @Option(
       names = "--export",
       scope = ScopeType.INHERIT,
-      description = "Print MD_KEY=value, for shells.")
+      description = "Print the result as MD_KEY=value lines for shell scripts.")
   private boolean export;
 
   @Spec private CommandSpec spec;

@@ -34,7 +34,7 @@ final class Misuse {
           try {
             return Integer.valueOf(text);
           } catch (NumberFormatException e) {
-            throw new TypeConversionException("\"%s\" is no whole number".formatted(text));
+            throw new TypeConversionException("\"%s\" is not an integer".formatted(text));
           }
         };
     commandLine.registerConverter(int.class, number);
@@ -68,10 +68,12 @@ final class Misuse {
     boolean beforeCommand = !e.getCommandLine().getSubcommands().isEmpty();
     if (e.isUnknownOption()) {
       return beforeCommand
-          ? "no option %s, or not before the command".formatted(typed)
-          : "no option " + typed;
+          ? "option %s is unknown or must follow the command".formatted(typed)
+          : "unknown option " + typed;
     }
-    return beforeCommand ? "no command " + typed : "\"%s\" is one word too many".formatted(typed);
+    return beforeCommand
+        ? "unknown command " + typed
+        : "unexpected argument \"%s\"".formatted(typed);
   }
 
   /** A command or an option. mdadm's commands are options. */

@@ -48,8 +48,8 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     node.client()
         .ask(new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.CHECKSUMS, OptionalLong.empty()));
     scenes.step(
-        "Two files play the disks: %s and %s. A mirror of %s with checksums is made of them, and"
-            + " node n1 (process %d) has it in use.",
+        "Two files act as disks: %s and %s. They form a %s mirror with checksums, which"
+            + " node n1 (process %d) serves.",
         disks.files().getFirst(),
         disks.files().getLast(),
         ByteSize.text(bytes),
@@ -61,7 +61,7 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     new DemoCopy(input, input.bytes(), scenes.env()).finish(mirror::write);
     mirror.flush();
     scenes.step(
-        "%s of %s are written over NBD: SHA-256 %s.",
+        "A client writes %s of %s over NBD (SHA-256 %s).",
         ByteSize.text(input.bytes()), input.path(), sha256);
   }
 
@@ -71,8 +71,9 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     int differing = disks.inspect().differing().cardinality();
     require(differing == chunks, "the disks differ in %d places, not %d", differing, chunks);
     scenes.step(
-        "One byte in each MiB of %s is changed, without the node's knowledge. The disks differ in %d"
-            + " places, and neither reports an error: a plain mirror cannot say which is right.",
+        "The demo corrupts one byte in each MiB of %s, bypassing the node. The disks"
+            + " differ in %d places, but neither reports an error, so a mirror without"
+            + " checksums could not identify the correct copy.",
         disks.files().getFirst().getFileName(), differing);
   }
 
@@ -81,13 +82,22 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
       throws IOException, InterruptedException {
     DemoText text = mirror::read;
     String found = text.sha256(input.bytes());
-    require(found.equals(wanted), "n1 gives SHA-256 %s, not %s", found, wanted);
+    require(
+        found.equals(wanted),
+        "the data read through n1 has SHA-256 %s instead of %s",
+        found,
+        wanted);
     long mended = wrongBlocks(node);
     int left = scenes.disks().inspect().differing().cardinality();
-    require(left == changed - mended, "%d blocks count as mended, and %d differ", mended, left);
+    require(
+        left == changed - mended,
+        "%d blocks were reported as repaired, but %d still differ",
+        mended,
+        left);
     scenes.step(
-        "The client reads everything, and gets the right data: SHA-256 equal. %d of its reads met a"
-            + " changed block; n1 took it from the other disk, and rewrote it.",
+        "The client reads everything back and gets the correct data: the SHA-256"
+            + " matches. %d reads hit a corrupt block; each time, n1 used the copy on the"
+            + " other disk and repaired the block.",
         mended);
     return mended;
   }
@@ -98,11 +108,11 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     ScrubResult result =
         node.client().ask(new NodeRequest.Scrub(ARRAY, false, Optional.empty(), true));
     long all = wrongBlocks(node);
-    require(result.complete() && !result.leavesFaults(), "the check ended with %s", result);
-    require(all == changed, "%d blocks were changed, and %d found wrong", changed, all);
+    require(result.complete() && !result.leavesFaults(), "the check returned %s", result);
+    require(all == changed, "%d blocks were corrupted, but %d were detected", changed, all);
     scenes.step(
-        "The other reads went to the good disk. mirrorctl check %s --mend, which a timer can run each"
-            + " month, mends the remaining %d blocks.",
+        "The other reads went to the intact disk. mirrorctl check %s --mend, which a"
+            + " timer can run monthly, repairs the remaining %d blocks.",
         ARRAY, all - before);
     return all - before;
   }
@@ -110,7 +120,10 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
   /** Of the disk that was changed; the other one must have none. */
   private static long wrongBlocks(DemoNode node) throws IOException, InterruptedException {
     List<ArrayDetail.Member> disks = node.client().ask(new NodeRequest.Detail(ARRAY)).members();
-    require(disks.getLast().wrongBlocks() == 0, "the good disk is blamed: %s", disks.getLast());
+    require(
+        disks.getLast().wrongBlocks() == 0,
+        "the intact disk was reported as corrupt: %s",
+        disks.getLast());
     return disks.getFirst().wrongBlocks();
   }
 }

@@ -81,7 +81,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,
-          "%s cannot be made a directory for the disks: %s; give another with --keep"
+          "cannot create directory %s for the disks: %s; choose another directory with --keep"
               .formatted(directory, Failure.of(e).text()),
           e);
     }
@@ -93,7 +93,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
     if (room < needed) {
       throw new CommandException(
           ExitCode.FAILED,
-          "%s has room for %s, the two disks take %s; give a smaller --size, or another place with --keep"
+          "%s has %s free, but the two disks need %s; use a smaller --size, or choose another directory with --keep"
               .formatted(place, ByteSize.text(room), ByteSize.text(needed)));
     }
   }
@@ -102,7 +102,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
     if (Files.exists(file, LinkOption.NOFOLLOW_LINKS)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          file + ": there is such a file already; give a new directory with --keep");
+          file + ": the file already exists; choose a new directory with --keep");
     }
   }
 

@@ -14,61 +14,65 @@ import picocli.CommandLine.Option;
 @Command(
     name = "demo",
     description = {
-      "Watch a node die while it writes, and nothing get lost.",
-      "Two nodes run on one mirror, and one is killed. Every byte is checked."
+      "Kill a node during writes and verify that no data is lost.",
+      "The demo starts two nodes that share a mirror, kills one of them, and verifies"
+          + " every byte."
     })
 public final class DemoCommand extends Subcommand {
   private static final String NEXT =
       """
 
-      Now try it yourself. This makes a mirror of two files, and serves it:
+      Now try it yourself. These commands create and serve a mirror of two files:
 
         truncate -s 1G a.img b.img
         mirrorctl create vol a.img b.img
         mirrorctl node --name n1 --nbd 127.0.0.1:10809 --assemble vol=a.img,b.img
 
-      mirrorctl help mounting tells how to put a file system on it.
+      mirrorctl help mounting explains how to put a file system on it.
       """;
 
   @Option(
       names = "--ha",
       description =
-          "Have both nodes serve the mirror over iSCSI, as one disk with two paths; the writer goes on by the other path when one node is killed.")
+          "Demonstrate iSCSI failover. Both nodes serve the mirror as one disk with two"
+              + " paths. When one node is killed, the client continues on the other path.")
   private boolean ha;
 
   @Option(
       names = "--checksums",
       description =
-          "Change bytes of one disk instead: checksums show which disk is right, the client reads the right data, and the disk is mended.")
+          "Demonstrate checksums. The demo corrupts one disk, the client still reads the"
+              + " correct data, and the disk is repaired.")
   private boolean checksums;
 
   @Option(
       names = "--input",
       paramLabel = "FILE",
-      description = "The data to be mirrored; else a large file of the running Java.")
+      description = "The file to copy to the mirror (default: a large file from the Java runtime).")
   private Optional<Path> input;
 
   @Option(
       names = "--size",
       paramLabel = "SIZE",
-      description = "Use at most so much of it (default: 128M, with --checksums 32M).")
+      description = "The maximum amount of input to copy (default: 128M, or 32M with --checksums).")
   private Optional<ByteSize> most;
 
   @Option(
       names = "--keep",
       paramLabel = "DIR",
       description =
-          "Put the disks and the logs of the nodes there and leave them; else they are temporary.")
+          "Store the disks and node logs in this directory and keep them. By default,"
+              + " they are deleted when the demo finishes.")
   private Optional<Path> keep;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     ByteSize size = most.orElseGet(() -> new ByteSize(checksums ? 32 << 20 : 128 << 20));
     if (size.bytes() < 1) {
-      throw usage("--size %s: there has to be something to copy", size);
+      throw usage("--size %s: the size must be greater than 0", size);
     }
     if (ha && checksums) {
-      throw usage("--ha and --checksums are two demos; choose one");
+      throw usage("--ha and --checksums select different demos; choose one");
     }
     logErrorsOnly(); // that a killed node is gone is no news here
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));

@@ -130,7 +130,7 @@ final class DemoInitiator implements Closeable {
     Message answer = receive();
     int status = answer.header.getShort(36);
     if (answer.opcode() != LOGIN_RESPONSE || status != 0 || !answer.has(FINAL)) {
-      throw new IOException("the target refuses the login: %04x".formatted(status));
+      throw new IOException("the target rejected the login with status %04x".formatted(status));
     }
     expectedStatus = answer.header.getInt(24) + 1;
     String agreed = UTF_8.decode(answer.data).toString();
@@ -182,7 +182,7 @@ final class DemoInitiator implements Closeable {
         case RESPONSE -> {
           return answer(message.header, sense(message.data));
         }
-        default -> throw new IOException("the target ends the session");
+        default -> throw new IOException("the target closed the session");
       }
     }
   }

@@ -29,14 +29,13 @@ final class DemoInput implements DemoText, Closeable {
   /** Opens a file, of which at most so many bytes are to be used. */
   static DemoInput open(Path path, long most) throws IOException {
     if (!Files.isRegularFile(path)) {
-      throw new CommandException(
-          ExitCode.FAILED, path + ": the input has to be a file that can be read");
+      throw new CommandException(ExitCode.FAILED, path + ": the input must be a readable file");
     }
     FileChannel channel = FileChannel.open(path, StandardOpenOption.READ);
     long bytes = Math.min(channel.size(), most);
     if (bytes == 0) {
       channel.close();
-      throw new CommandException(ExitCode.FAILED, path + ": there is nothing in the input");
+      throw new CommandException(ExitCode.FAILED, path + ": the input file is empty");
     }
     return new DemoInput(path, channel, bytes);
   }
@@ -58,7 +57,7 @@ final class DemoInput implements DemoText, Closeable {
     while (wanted.hasRemaining()) {
       int count = channel.read(wanted, at);
       if (count < 0) {
-        throw new IOException(path + " became shorter while it was read");
+        throw new IOException(path + " was truncated while it was being read");
       }
       at += count;
     }

@@ -154,9 +154,9 @@ final class DemoMultipath implements Closeable {
           return;
         }
         if (!passes(answer.get())) {
-          throw new IOException("the disk refuses a command: " + answer.get());
+          throw new IOException("the disk rejected a command: " + answer.get());
         }
-        pause(since, "the disk still answers " + answer.get());
+        pause(since, "the disk still returns " + answer.get());
       } else if (!hasPath()) {
         pause(since, "no path to the disk is left");
       }

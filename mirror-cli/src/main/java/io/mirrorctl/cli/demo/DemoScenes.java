@@ -91,8 +91,7 @@ final class DemoScenes {
     long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
     disks.create(ARRAY, CLUSTER, arrayBytes, env);
     step(
-        "Two files play the disks that both nodes reach: %s and %s. A mirror of %s is made of"
-            + " them.",
+        "Two files act as shared disks: %s and %s. They form a %s mirror.",
         disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
   }
 
@@ -114,8 +113,9 @@ final class DemoScenes {
     }
     assemble(coherent);
     step(
-        "Nodes n1 (process %d) and n2 (process %d) have it in use at the same time, as two hosts"
-            + " would; they meet in a ZooKeeper, here one inside this process, at %s.",
+        "Nodes n1 (process %d) and n2 (process %d) use the mirror concurrently, as two"
+            + " hosts would. They coordinate through a ZooKeeper server, which the demo runs"
+            + " at %s.",
         nodes.getFirst().process().pid(), nodes.getLast().process().pid(), zookeeper);
   }
 
@@ -162,7 +162,7 @@ final class DemoScenes {
     while (!hasTakenOver(first(), second())) {
       require(
           env.millis() - killed < LONGEST_TAKEOVER_MILLIS,
-          "%d s after the kill n2 has not taken over what n1 left",
+          "n2 did not take over within %d s after n1 was killed",
           LONGEST_TAKEOVER_MILLIS / 1000);
       env.sleep(LOOK_AGAIN);
     }
@@ -181,8 +181,9 @@ final class DemoScenes {
       throw e.getCause() instanceof IOException io ? io : new IOException(e.getCause());
     }
     step(
-        "n2 has taken over what n1 left, %s after the kill: not before it was sure, by n1's lease,"
-            + " that n1 writes no more (a session is %d s here).",
+        "n2 took over from n1 %s after the kill. It first waited for n1's lease to"
+            + " expire, so that n1 could no longer write (the demo uses a session timeout of"
+            + " %d s).",
         seconds(took), TrialServers.SESSION.toSeconds());
     return took;
   }
@@ -201,7 +202,7 @@ final class DemoScenes {
         NodeProgress.follow(console.progress(env).atOnce(), second().client(), wait);
     require(
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
-        "after the recovery the members are %s",
+        "after the resync, the members are %s",
         array.members());
     TwoDisks.Traces left = disks.inspect();
     require(left.differing().isEmpty(), "the disks still differ in chunks %s", left.differing());
@@ -210,12 +211,16 @@ final class DemoScenes {
   /** Stops the last node, looks at what is left, and ends the story. */
   void end() throws IOException, InterruptedException {
     int status = second().process().terminate(LONGEST_END).orElse(-1);
-    require(status == 0, "node %s ended with status %d", second().name(), status);
+    require(status == 0, "node %s exited with status %d", second().name(), status);
     TwoDisks.Traces traces = disks.inspect();
     require(traces.differing().isEmpty(), "the disks differ in chunks %s", traces.differing());
-    require(traces.dirty().isEmpty(), "the stopped array calls chunks %s dirty", traces.dirty());
+    require(
+        traces.dirty().isEmpty(),
+        "chunks %s are still marked dirty after the array was stopped",
+        traces.dirty());
     step(
-        "%s is stopped and the disks are compared byte by byte: equal, and their bitmaps clean.",
+        "The demo stops %s and compares the disks byte by byte. Their data is"
+            + " identical, and their bitmaps are clean.",
         second().name());
     tell(console, "All of it held. It took %s.".formatted(seconds(env.millis() - began)));
   }
@@ -244,7 +249,7 @@ final class DemoScenes {
       throws CommandException {
     if (!holds) {
       throw new CommandException(
-          ExitCode.FAILED, "the demo found a fault: " + text.formatted(arguments));
+          ExitCode.FAILED, "the demo failed a check: " + text.formatted(arguments));
     }
   }
 }

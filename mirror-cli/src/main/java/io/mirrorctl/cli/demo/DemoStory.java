@@ -49,8 +49,8 @@ final class DemoStory {
     slowDown(second, traces);
     DemoLook before = look(second, copy);
     scenes.step(
-        "n2 gives back at once all that was acknowledged; of what was under way each 4 KiB are old"
-            + " or new as a whole (%s are new).",
+        "n2 immediately returns all acknowledged data. Each 4 KiB block that was in"
+            + " flight is either entirely old or entirely new (%s is new).",
         ByteSize.text(before.unansweredNew()));
     tellTraces(traces);
     long takeover = scenes.awaitTakeover();
@@ -58,10 +58,10 @@ final class DemoStory {
     DemoLook after = look(second, copy);
     require(
         after.sha256().equals(before.sha256()),
-        "n2 gave SHA-256 %s before the recovery and %s after it",
+        "the data read through n2 had SHA-256 %s before the resync and %s after it",
         before.sha256(),
         after.sha256());
-    scenes.step("n2 gives back the same as before the recovery, to the byte: SHA-256 equal.");
+    scenes.step("n2 returns the same data as before the resync: the SHA-256 matches.");
     finish(second, copy);
     scenes.end();
     return Report.builder()
@@ -87,11 +87,15 @@ final class DemoStory {
     long written = env.millis();
     try (NbdDevice mirror = scenes.connect(there)) {
       String found = sha256(mirror);
-      require(found.equals(wanted), "n2 gives SHA-256 %s, not %s", found, wanted);
+      require(
+          found.equals(wanted),
+          "the data read through n2 has SHA-256 %s instead of %s",
+          found,
+          wanted);
     }
     scenes.step(
-        "%s of %s are written through n1 over NBD (%s), and read back through n2 (%s): SHA-256 %s,"
-            + " as the input's.",
+        "A client writes %s of %s through n1 over NBD (%s) and reads it back through n2"
+            + " (%s). The SHA-256 matches the input: %s.",
         ByteSize.text(input.bytes()),
         input.path(),
         seconds(written - start),
@@ -113,8 +117,9 @@ final class DemoStory {
     acknowledged = copy.acknowledgedBytes();
     unanswered = copy.unansweredBytes();
     scenes.step(
-        "All of it is written over, with every bit turned, through n1, which gets SIGKILL in"
-            + " mid-write: %s were acknowledged, %s were under way.",
+        "The client starts overwriting the data through n1, with every bit inverted."
+            + " The demo kills n1 with SIGKILL in mid-write, with %s acknowledged and %s in"
+            + " flight.",
         ByteSize.text(acknowledged), ByteSize.text(unanswered));
   }
 
@@ -139,7 +144,8 @@ final class DemoStory {
       DemoLook look = DemoLook.at(mirror::read, input.bytes(), input, inverted, copy);
       require(
           look.wrongAt() < 0,
-          "at byte %d %s gives neither what was acknowledged nor what may be there",
+          "at byte %d, %s returned data that matches neither an acknowledged write nor a"
+              + " write in flight",
           look.wrongAt(),
           node.name());
       return look;
@@ -149,12 +155,12 @@ final class DemoStory {
   private void tellTraces(TwoDisks.Traces traces) throws CommandException {
     require(
         traces.forgotten().isEmpty(),
-        "the disks differ in chunks %s, which all bitmaps call clean",
+        "the disks differ in chunks %s, which no bitmap marks dirty",
         traces.forgotten());
-    require(!traces.dirty().isEmpty(), "n1 died while it wrote, and all bitmaps are clean");
+    require(!traces.dirty().isEmpty(), "n1 was killed while writing, but all bitmaps are clean");
     scenes.step(
-        "The bitmaps on the disks say where they may differ: in %d of %d chunks of %s. They do in"
-            + " %d of these, and nowhere else.",
+        "The write-intent bitmaps mark %d of %d chunks of %s as dirty. The disks differ"
+            + " in %d of the dirty chunks and nowhere else.",
         traces.dirty().cardinality(),
         traces.chunks(),
         ByteSize.text(TwoDisks.CHUNK_BYTES),
@@ -166,8 +172,8 @@ final class DemoStory {
     scenes.awaitEqualDisks();
     long took = env.millis() - start;
     scenes.step(
-        "n2 has copied these %d chunks from one disk to the other in %s (slowed down to be seen);"
-            + " now the disks are equal, byte by byte.",
+        "n2 resynced the %d dirty chunks in %s (throttled to make the progress"
+            + " visible). Both disks now hold the same data.",
         traces.dirty().cardinality(), seconds(took));
     return took;
   }
@@ -178,9 +184,13 @@ final class DemoStory {
       copy.finish(mirror::write);
       mirror.flush();
       String found = sha256(mirror);
-      require(found.equals(wanted), "n2 gives SHA-256 %s, not %s", found, wanted);
+      require(
+          found.equals(wanted),
+          "the data read through n2 has SHA-256 %s instead of %s",
+          found,
+          wanted);
     }
     scenes.step(
-        "The writer goes on through n2 where n1 had left it: SHA-256 %s, as it must be.", wanted);
+        "The client finishes writing through n2. The result has the expected SHA-256: %s.", wanted);
   }
 }

@@ -45,8 +45,8 @@ final class HeadsStory {
     String sha256;
     try (DemoMultipath disk = DemoMultipath.connect(portals, TARGET, INITIATOR, env)) {
       scenes.step(
-          "Both serve it over iSCSI, as one disk: n1 at %s, n2 at %s. An initiator has logged in to"
-              + " both.",
+          "Both nodes serve the mirror as one iSCSI disk: n1 at %s and n2 at %s. An"
+              + " initiator has logged in to both.",
           text(portals.getFirst()), text(portals.getLast()));
       write(disk);
       sha256 = compare(disk);
@@ -119,15 +119,16 @@ final class HeadsStory {
           unanswered.set(copy.unansweredBytes());
           scenes.killFirst();
           scenes.step(
-              "It writes %s of %s by both paths. In mid-write n1 gets SIGKILL: %s were acknowledged,"
-                  + " %s were under way.",
+              "The initiator writes %s of %s over both paths. The demo kills n1 with SIGKILL"
+                  + " in mid-write, with %s acknowledged and %s in flight.",
               ByteSize.text(input.bytes()),
               input.path(),
               ByteSize.text(acknowledged.get()),
               ByteSize.text(unanswered.get()));
         });
     scenes.step(
-        "The writer went on by n2, and all is acknowledged. No write failed; the longest took %s.",
+        "The initiator continued through n2, and every write succeeded. The slowest"
+            + " write took %s.",
         seconds(longestWrite.get()));
   }
 
@@ -135,9 +136,14 @@ final class HeadsStory {
     String wanted = input.sha256(input.bytes());
     DemoText text = disk::read;
     String found = text.sha256(input.bytes());
-    require(found.equals(wanted), "n2 gives SHA-256 %s, not %s", found, wanted);
+    require(
+        found.equals(wanted),
+        "the data read through n2 has SHA-256 %s instead of %s",
+        found,
+        wanted);
     scenes.step(
-        "n2 gives back every acknowledged block, whoever had written it: SHA-256 %s, as the input's.",
+        "n2 returns every acknowledged block, whichever node wrote it. The SHA-256"
+            + " matches the input: %s.",
         wanted);
     return wanted;
   }

@@ -70,7 +70,7 @@ public record Console(
     if (out.checkError()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "standard output cannot be written: its reader has gone, or its disk is full");
+          "standard output cannot be written: the pipe is closed or the disk is full");
     }
   }
 

@@ -23,8 +23,8 @@ import picocli.CommandLine.Option;
 @Command(
     name = "simulate",
     description = {
-      "Run simulated clusters, with faults at bad moments.",
-      "Checks that nothing is lost."
+      "Run simulated clusters with injected faults.",
+      "Each run verifies that no data is lost."
     })
 public final class SimulateCommand extends Subcommand {
   private static final String LOG_LEVEL = "mirrorctl.log";
@@ -33,22 +33,24 @@ public final class SimulateCommand extends Subcommand {
   @Option(
       names = "--seeds",
       paramLabel = "N",
-      description = "How many lives; each comes from a seed (default: 1000, with --seed 1).")
+      description =
+          "The number of runs, each with its own seed (default: 1000, or 1 if --seed is given).")
   private Optional<Long> seeds;
 
   @Option(
       names = "--seed",
       paramLabel = "S",
-      description = "The first seed; the same seed gives the same life (default: 1).")
+      description = "The first seed. The same seed always produces the same run (default: 1).")
   private Optional<Long> seed;
 
   @Option(
       names = "--profile",
       paramLabel = "NAME",
-      description = "The kind of life: which faults, how much load (default: by the seed).")
+      description =
+          "The profile that determines the faults and the load (default: chosen by the seed).")
   private Optional<String> profile;
 
-  @Option(names = "--trace", description = "Print everything that happens in one life.")
+  @Option(names = "--trace", description = "Print every event of a single run.")
   private boolean trace;
 
   @Override
@@ -59,18 +61,18 @@ public final class SimulateCommand extends Subcommand {
     long first = seed.orElse(1L);
     long count = seeds.orElse(seed.isPresent() || trace ? 1L : 1000L);
     if (count < 1) {
-      throw usage("--seeds %d: there has to be at least one", count);
+      throw usage("--seeds %d: at least one run is required", count);
     }
     if (!Thread.class.getModule().isOpen("java.lang", SystemSimulation.class.getModule())) {
       throw new CommandException(
           ExitCode.FAILED,
-          "Java does not let a simulation continue its threads; run it by bin/mirrorctl, or with"
-              + " --add-opens=java.base/java.lang=ALL-UNNAMED");
+          "the simulation needs access to Java's thread scheduling; start it with"
+              + " bin/mirrorctl, or pass --add-opens=java.base/java.lang=ALL-UNNAMED to Java");
     }
     Optional<Profile> chosen = profile.map(this::named);
     if (trace) {
       if (count > 1) {
-        throw usage("--trace shows one life; leave out --seeds, or say 1");
+        throw usage("--trace shows a single run; omit --seeds or set it to 1");
       }
       Life life =
           SystemSimulation.run(
@@ -87,7 +89,7 @@ public final class SimulateCommand extends Subcommand {
     return Profile.find(name)
         .orElseThrow(() ->
             usage(
-                "--profile %s: there is none of that name; there are %s",
+                "--profile %s: unknown profile; the profiles are %s",
                 name, Joiner.on(", ").join(Profile.ALL)));
   }
 
@@ -104,7 +106,7 @@ public final class SimulateCommand extends Subcommand {
     double seconds = seconds(begin, env);
     console.print(
         Report.builder()
-            .field("seeds", "lives", lives.done())
+            .field("seeds", "runs", lives.done())
             .field("steps", "steps", lives.steps())
             .field("faults", "faults", lives.faults())
             .field("virtualSeconds", "virtual time", lives.time().toSeconds(), hours(lives.time()))
@@ -115,7 +117,7 @@ public final class SimulateCommand extends Subcommand {
   }
 
   private static String told(SeedRange lives, long begin, Env env) {
-    return "%d lives, %d faults, %s, %.0f steps/s"
+    return "%d runs, %d faults, %s, %.0f steps/s"
         .formatted(
             lives.done(),
             lives.faults(),
@@ -152,7 +154,7 @@ public final class SimulateCommand extends Subcommand {
         .err()
         .println(
             PlainText.of(
-                "mirrorctl: seed %d: %s; mirrorctl simulate --profile %s --seed %d --trace tells all of it"
+                "mirrorctl: seed %d: %s; mirrorctl simulate --profile %s --seed %d --trace prints the full trace"
                     .formatted(
                         found,
                         again.finding().or(finding.get()::finding).orElseThrow().getMessage(),

@@ -209,7 +209,7 @@ public abstract class ArrayNodes implements AutoCloseable {
     long since = env.millis();
     while (!condition.holds()) {
       if (env.millis() - since > PATIENCE.toMillis()) {
-        throw new Violation("not so after %d s: %s", PATIENCE.toSeconds(), what);
+        throw new Violation("timed out after %d s waiting until %s", PATIENCE.toSeconds(), what);
       }
       env.sleep(LOOK_AGAIN);
     }

@@ -109,7 +109,7 @@ final class SoakCluster extends ArrayNodes {
       if (servers.isClosed()) {
         throw e;
       }
-      throw new Violation("it does not start again: %s", e.getMessage());
+      throw new Violation("the restart failed: %s", e.getMessage());
     }
   }
 
@@ -134,7 +134,8 @@ final class SoakCluster extends ArrayNodes {
       for (ServerProcess process : some) {
         int status = process.terminate(PATIENCE).orElse(-1);
         if (status != 0) {
-          throw new Violation("a process ended with status %d, not 0: %d", status, process.pid());
+          throw new Violation(
+              "a process exited with status %d instead of 0 (PID %d)", status, process.pid());
         }
       }
     }

@@ -20,23 +20,23 @@ import picocli.CommandLine.Option;
 @Command(
     name = "soak",
     description = {
-      "Run nodes under load while things fail.",
-      "Three nodes have one mirror. Nodes are killed, put to sleep and ejected, disks fail"
-          + " and come back, and ZooKeeper is away. Then it judges whether anything was lost. If"
-          + " so, all files stay for those who look into it."
+      "Run real nodes under load and inject faults.",
+      "Three nodes share one array. The test kills, pauses and ejects nodes, fails"
+          + " and re-adds disks, and interrupts ZooKeeper. It then verifies that no data was"
+          + " lost. If the test fails, all files are kept for analysis."
     })
 public final class SoakCommand extends Subcommand {
   @Option(
       names = "--minutes",
       paramLabel = "N",
       defaultValue = "10",
-      description = "For how long faults are made (default: ${DEFAULT-VALUE}).")
+      description = "How long to inject faults, in minutes (default: ${DEFAULT-VALUE}).")
   private int minutes;
 
   @Option(
       names = "--seed",
       paramLabel = "N",
-      description = "Choose the faults as a run did that printed this seed.")
+      description = "Repeat the choice of faults from the run that printed this seed.")
   private Optional<Long> seed;
 
   @Option(names = "--verbose", description = "Print a line for each fault.")
@@ -79,8 +79,9 @@ public final class SoakCommand extends Subcommand {
     String verdict =
         outcome
             .violation()
-            .map(violation -> "FAILED: %s; everything is in %s".formatted(violation, directory))
-            .orElse("held: nothing was lost, nothing hung, the disks are equal");
+            .map(violation ->
+                "FAILED: %s; the disks and logs are in %s".formatted(violation, directory))
+            .orElse("passed: no data was lost, nothing hung, and the disks are identical");
     return Report.builder()
         .field("held", "Verdict", outcome.violation().isEmpty(), verdict)
         .data("violation", outcome.violation())

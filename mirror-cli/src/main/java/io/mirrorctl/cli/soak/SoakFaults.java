@@ -127,7 +127,7 @@ final class SoakFaults {
     ServerProcess process = cluster.node(node);
     Optional<Integer> status = process.terminate(ArrayNodes.PATIENCE);
     if (status.isEmpty()) {
-      throw new Violation("process %d does not end after SIGTERM", process.pid());
+      throw new Violation("process %d did not exit after SIGTERM", process.pid());
     }
     if (status.get() == 0) { // one that has lost ZooKeeper cannot leave, and says so
       lives.remove(node);
@@ -151,7 +151,7 @@ final class SoakFaults {
     mend();
     cluster.diskServer(disk).kill();
     cluster.await(
-        "disk %d, whose server is dead, is given up".formatted(disk + 1),
+        "disk %d, whose server was killed, is marked faulty".formatted(disk + 1),
         () -> !isInSync(node, cluster.disks().get(disk)) || !isInUse());
     cluster.restart(cluster.diskServer(disk));
   }

@@ -120,7 +120,7 @@ public final class TrialServers implements AutoCloseable {
 
   private void checkOpen() throws IOException {
     if (closed) {
-      throw new IOException("the servers are being ended");
+      throw new IOException("the servers are shutting down");
     }
   }
 

@@ -113,7 +113,7 @@ class EndlessCommandsTest {
     rig.close();
     Cli.Run ended = monitor.get();
     assertThat(ended.code()).isEqualTo(3);
-    assertThat(ended.err()).contains("the node at " + rig.socket() + " has ended");
+    assertThat(ended.err()).contains("the node at " + rig.socket() + " has stopped");
 
     List<JsonNode> events = ended.out().lines().map(JsonMapper.shared()::readTree).toList();
     assertThat(events).extracting(event -> event.get("event").asString()).contains("array-stopped");
@@ -124,7 +124,7 @@ class EndlessCommandsTest {
                 .contains("|member-failed|m|" + disks.get(1) + "||failed: failed by the operator"));
     assertThat(Files.readAllLines(Path.of(heard + ".stdin")))
         .isEqualTo(ended.out().lines().toList());
-    assertThat(ended.err().lines().filter(line -> line.contains("ended with status 7 for ")))
+    assertThat(ended.err().lines().filter(line -> line.contains("exited with status 7 for ")))
         .hasSameSizeAs(events);
   }
 

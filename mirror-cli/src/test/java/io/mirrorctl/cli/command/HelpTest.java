@@ -99,7 +99,8 @@ class HelpTest {
     Cli.Run run = Cli.run("help", "colours");
 
     assertThat(run.code()).isEqualTo(2);
-    assertThat(run.err()).contains("no command and no topic colours; topics are bitmap, claims,");
+    assertThat(run.err())
+        .contains("unknown command or topic colours; the topics are bitmap, claims,");
   }
 
   @Test

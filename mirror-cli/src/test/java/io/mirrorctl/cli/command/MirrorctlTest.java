@@ -72,23 +72,23 @@ class MirrorctlTest {
 
     assertThat(run.code()).isEqualTo(2);
     assertThat(run.err())
-        .isEqualTo("mirrorctl: no option --colour; see mirrorctl completion --help\n");
+        .isEqualTo("mirrorctl: unknown option --colour; see mirrorctl completion --help\n");
   }
 
   @Test
   void aCommandThatIsMistypedIsGuessed() {
     assertThat(Cli.run("asemble", "v", "a").err())
-        .isEqualTo("mirrorctl: no command asemble; did you mean assemble?\n");
-    assertThat(Cli.run("xyzzy").err()).startsWith("mirrorctl: no command xyzzy");
+        .isEqualTo("mirrorctl: unknown command asemble; did you mean assemble?\n");
+    assertThat(Cli.run("xyzzy").err()).startsWith("mirrorctl: unknown command xyzzy");
   }
 
   @Test
   void aMistypedWordBehindACommandIsGuessedToo() {
     assertThat(Cli.run("ha", "stauts", "--socket", "s").err())
-        .isEqualTo("mirrorctl: no command stauts; did you mean status?\n");
+        .isEqualTo("mirrorctl: unknown command stauts; did you mean status?\n");
     assertThat(Cli.run("target", "--mode", "proxy", "list").err())
         .isEqualTo(
-            "mirrorctl: no option --mode, or not before the command; see mirrorctl target"
+            "mirrorctl: option --mode is unknown or must follow the command; see mirrorctl target"
                 + " --help\n");
   }
 
@@ -109,9 +109,9 @@ class MirrorctlTest {
   @CsvSource(
       delimiter = '|',
       value = {
-        "status vol | \"vol\" is one word too many; see mirrorctl status --help",
-        "status --sokcet s | no option --sokcet; did you mean --socket?",
-        "grow v --members two | Invalid value for option '--members': \"two\" is no whole number;"
+        "status vol | unexpected argument \"vol\"; see mirrorctl status --help",
+        "status --sokcet s | unknown option --sokcet; did you mean --socket?",
+        "grow v --members two | Invalid value for option '--members': \"two\" is not an integer;"
             + " see mirrorctl grow --help",
         "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is no size: a number is"
             + " expected, with K, M, G or T behind it, or max; see mirrorctl grow --help"
@@ -130,7 +130,7 @@ class MirrorctlTest {
       Integer parsed = grow.parseArgs("v", "--members", number).matchedOptionValue("--members", 0);
       assertThat(parsed).isEqualTo(Integer.parseInt(number));
     }
-    assertThat(Cli.run("grow", "v", "--members", "0x10").err()).contains("is no whole number");
+    assertThat(Cli.run("grow", "v", "--members", "0x10").err()).contains("is not an integer");
   }
 
   @Test

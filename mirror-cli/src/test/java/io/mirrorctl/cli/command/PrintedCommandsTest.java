@@ -65,11 +65,11 @@ class PrintedCommandsTest {
   @ParameterizedTest
   @CsvSource({
     "mirrorctl asemble %s, there is no command asemble",
-    "say so by mirrorctl confirm %s, name the disk",
+    "say so by mirrorctl confirm %s, either the disk or --missing",
     "mirrorctl fail %s %s --force does it, --force",
     "by mirrorctl remove %s %s %s, Unmatched argument",
     "mirrorctl grow %s --bitmap-chunk 64M, nothing to grow",
-    "mirrorctl help colours, no topic colours"
+    "mirrorctl help colours, unknown command or topic colours"
   })
   void whatCannotBeTypedIsFound(String text, String problem) {
     assertThat(PrintedCommand.problems(new PrintedText("here", text, false)))

@@ -30,8 +30,9 @@ class SimulateCommandTest {
 
   @Test
   void whatCannotBeSimulatedIsSaid() {
-    assertThat(Cli.run("simulate", "--seeds", 0).err()).contains("there has to be at least one");
-    assertThat(Cli.run("simulate", "--profile", "none").err()).contains("there are nodes, members");
-    assertThat(Cli.run("simulate", "--trace", "--seeds", 2).err()).contains("leave out --seeds");
+    assertThat(Cli.run("simulate", "--seeds", 0).err()).contains("at least one run");
+    assertThat(Cli.run("simulate", "--profile", "none").err())
+        .contains("profiles are nodes, members");
+    assertThat(Cli.run("simulate", "--trace", "--seeds", 2).err()).contains("omit --seeds");
   }
 }

@@ -2,30 +2,32 @@ package io.mirrorctl.node.answer;
 
 /** How a command ended, for scripts. The numbers are part of the contract. */
 public enum ExitCode {
-  DONE(0, "done; a check or comparison found no difference", ""),
+  DONE(0, "success; a check or comparison found no differences", ""),
   FAILED(
       1,
-      "failed, found differences, or was interrupted",
-      "Try again when something has changed, for example when a disk is back."),
+      "the command failed, found differences, or was interrupted",
+      "Resolve the cause, for example by reconnecting a disk, and try again."),
   USAGE(
       2,
-      "the command line, the configuration file or the request is wrong",
-      "Trying again does not help: correct it."),
+      "the command line, configuration file or request is invalid",
+      "Correct the error before you try again."),
   NO_NODE(
       3,
       "no node answers at the control socket",
-      "Start one, or name its socket with --socket or $MIRRORCTL_SOCKET."),
+      "Start a node, or specify its socket with --socket or $MIRRORCTL_SOCKET."),
   PROTECTED(
       4,
-      "refused because data might be lost",
-      "A person has to decide: the message says what --force or --run would risk."),
+      "the operation was refused because data might be lost",
+      "Try the safe alternative in the message first. The message also explains what"
+          + " --force or --run would put at risk."),
   UNKNOWN(
       5,
-      "only with --test: it could not be found out",
-      "With --test, 1 always means that an array is degraded or worse (status), or that data differ"
-          + " (compare, check)."),
+      "the state could not be determined (only with --test)",
+      "With --test, exit status 1 always means that an array is degraded or worse"
+          + " (status), or that the members differ (compare, check)."),
   /** The launcher and {@code MemoryExit} have this number, too. */
-  NO_MEMORY(16, "out of memory", "MIRRORCTL_JAVA_OPTS=-Xmx2g, for example, gives a server more.");
+  NO_MEMORY(
+      16, "out of memory", "Increase the Java heap, for example with MIRRORCTL_JAVA_OPTS=-Xmx2g.");
 
   private final int code;
   private final String meaning;

@@ -17,7 +17,7 @@ import picocli.CommandLine.Option;
 public final class ArrayCommands {
   private ArrayCommands() {}
 
-  @Command(name = "detail", description = "Show an array: its members, bitmap, and what is copied.")
+  @Command(name = "detail", description = "Show an array's members, bitmap and sync progress.")
   public static final class Detail extends ArraySubcommand {
 
     @Override
@@ -28,7 +28,7 @@ public final class ArrayCommands {
     }
   }
 
-  @Command(name = "wait", description = "Wait until an array has nothing more to copy.")
+  @Command(name = "wait", description = "Wait until an array has finished syncing.")
   public static final class Wait extends ArraySubcommand {
 
     @Option(
@@ -36,13 +36,16 @@ public final class ArrayCommands {
         paramLabel = "idle|in-sync|checksums",
         defaultValue = "idle",
         description =
-            "idle: nothing is copied or checked; in-sync: and no member is missing; checksums: idle, and all data have checksums.")
+            "The condition to wait for. idle: no resync, rebuild, check or repair is"
+                + " running. in-sync: the array is idle and no member is missing. checksums: the"
+                + " array is idle and all data has checksums.")
     private String until;
 
     @Option(
         names = "--timeout",
         paramLabel = "TIME",
-        description = "Fail after this time: 30s, 5m, 2h, 500ms; without a unit it is seconds.")
+        description =
+            "Fail after this time, such as 30s, 5m, 2h or 500ms. The default unit is seconds.")
     private String timeout;
 
     @Override
@@ -62,12 +65,12 @@ public final class ArrayCommands {
         case "idle" -> NodeRequest.Wait.Until.IDLE;
         case "in-sync" -> NodeRequest.Wait.Until.IN_SYNC;
         case "checksums" -> NodeRequest.Wait.Until.CHECKSUMS;
-        default -> throw usage("--for takes idle, in-sync or checksums, not %s", until);
+        default -> throw usage("--for must be idle, in-sync or checksums, not %s", until);
       };
     }
   }
 
-  @Command(name = "sync", description = "Pause, resume or slow down copying and checking.")
+  @Command(name = "sync", description = "Pause, resume or throttle a resync, rebuild or check.")
   public static final class Sync extends ArraySubcommand {
 
     @ArgGroup(multiplicity = "1", exclusive = false)
@@ -75,35 +78,38 @@ public final class ArrayCommands {
 
     /** At least one of them. */
     private static final class Wish {
-      @Option(names = "--pause", description = "Copy and compare nothing until --resume.")
+      @Option(
+          names = "--pause",
+          description = "Pause all background copying and checking until --resume.")
       private boolean pause;
 
-      @Option(names = "--resume", description = "Go on.")
+      @Option(names = "--resume", description = "Resume after --pause.")
       private boolean resume;
 
-      @Option(names = "--cancel", description = "Break a check or repair off.")
+      @Option(names = "--cancel", description = "Cancel a running check or repair.")
       private boolean cancel;
 
       @Option(
           names = "--min",
           paramLabel = "RATE",
-          description = "Bytes a second to be kept up also beside clients.")
+          description =
+              "The minimum rate in bytes per second, maintained even while clients are active.")
       private ByteSize min;
 
       @Option(
           names = "--max",
           paramLabel = "RATE",
-          description = "Bytes a second never to be exceeded; max for no limit.")
+          description = "The maximum rate in bytes per second, or max for no limit.")
       private ByteSize max;
     }
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       if (wish.pause && wish.resume) {
-        throw usage("--pause and --resume contradict each other");
+        throw usage("--pause and --resume cannot be combined");
       }
       if (wish.min != null && wish.min.isMax()) {
-        throw usage("--min wants a rate");
+        throw usage("--min requires a numeric rate");
       }
       if (wish.min != null && wish.max != null && wish.min.bytes() > wish.max.bytes()) {
         throw usage("--min %s is more than --max %s", wish.min, wish.max);

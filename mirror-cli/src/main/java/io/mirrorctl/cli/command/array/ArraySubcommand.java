@@ -19,7 +19,7 @@ import picocli.CommandLine.Parameters;
 
 /** A command that asks a node for something about one array. */
 abstract class ArraySubcommand extends NodeSubcommand {
-  @Parameters(index = "0", paramLabel = "NAME", description = "The array.")
+  @Parameters(index = "0", paramLabel = "NAME", description = "The name of the array.")
   private String name;
 
   /** The array's name. */
@@ -90,7 +90,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
       if (!wasInSync && member.state().equals("in-sync") && member.badBytes() > 0) {
         throw new CommandException(
             ExitCode.FAILED,
-            "%s lacks %s that no disk could read; mirrorctl examine %s shows where. Restore what lies there from a backup: writing over it mends it"
+            ("%s lacks %s that no disk could read; mirrorctl examine %s lists the sectors."
+                    + " Restore the affected data from a backup; overwriting the sectors repairs them")
                 .formatted(
                     member.path(), ByteSize.text(member.badBytes()), ShellWord.of(member.path())));
       }

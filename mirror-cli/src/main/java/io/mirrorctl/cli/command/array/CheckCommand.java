@@ -15,17 +15,18 @@ import picocli.CommandLine.Option;
 @Command(
     name = "check",
     description = {
-      "Compare all members, and list what differs.",
-      "If the array has checksums, they show which disk is wrong.",
-      "Interrupting the command ends it."
+      "Compare all members and list the differences.",
+      "If the array has checksums, they identify the disk with the corrupt copy.",
+      "Interrupting the command cancels the check."
     })
 public final class CheckCommand extends ArraySubcommand {
 
   @Option(
       names = "--mend",
       description =
-          "Rewrite what checksums prove wrong from a disk that is right, and end with 0 if that was"
-              + " all. Without checksums this changes nothing.")
+          "Repair blocks that fail their checksums from a correct copy, and exit with"
+              + " status 0 if no other problems remain. This option has no effect on an array"
+              + " without checksums.")
   private boolean mend;
 
   @Mixin private TestOption test;
@@ -55,7 +56,8 @@ public final class CheckCommand extends ArraySubcommand {
       }
       ScrubResult result = follow(console, new NodeRequest.Scrub(array(), false, Optional.empty()));
       console.note(
-          "the node is of an older release without checksums, so it has only compared; restart it with this one");
+          "the node runs an older release without checksums, so it has only compared the"
+              + " disks; restart the node with this release");
       return result;
     }
   }

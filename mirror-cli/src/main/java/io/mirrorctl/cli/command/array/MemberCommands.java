@@ -19,7 +19,7 @@ public final class MemberCommands {
   /** A command about one disk of the array. */
   abstract static class MemberSubcommand extends ArraySubcommand {
 
-    @Parameters(index = "1", paramLabel = "DISK", description = "The disk.")
+    @Parameters(index = "1", paramLabel = "DISK", description = "The path or NBD URL of the disk.")
     private String disk;
 
     /** The disk as the array names it, if it has it. */
@@ -31,16 +31,20 @@ public final class MemberCommands {
   @Command(
       name = "add",
       description = {
-        "Add a disk: as a member if one is missing, else as a spare.",
-        "A former member is re-added.",
-        "Once a member has sectors of 4096 bytes, Linux cannot mount a file system with smaller blocks"
-            + " from the array. Here that goes on working."
+        "Add a disk to an array as a member or a spare.",
+        "The disk is rebuilt if the array is missing a member, and becomes a spare"
+            + " otherwise. A former member is re-added.",
+        "If a member has 4096-byte sectors and Linux md assembles the array, a file"
+            + " system with smaller blocks cannot be mounted. Arrays that a node serves are"
+            + " not affected."
       })
   public static final class Add extends MemberSubcommand {
-    @Option(names = "--wait", description = "Return when it holds all data.")
+    @Option(names = "--wait", description = "Wait until the disk has been rebuilt.")
     private boolean wait;
 
-    @Option(names = "--force", description = "Take it although it holds other data, which is lost.")
+    @Option(
+        names = "--force",
+        description = "Use the disk even if it is not empty. Its existing data is lost.")
     private boolean force;
 
     @Mixin private DryRunOption dryRun;
@@ -58,11 +62,12 @@ public final class MemberCommands {
   @Command(
       name = "re-add",
       description = {
-        "Take a former member back.",
-        "Only what changed since is copied, if the bitmap knows."
+        "Return a former member to its array.",
+        "If the bitmap has tracked all writes since the member left, only the changed"
+            + " chunks are copied."
       })
   public static final class ReAdd extends MemberSubcommand {
-    @Option(names = "--wait", description = "Return when it holds all data.")
+    @Option(names = "--wait", description = "Wait until the disk is in sync.")
     private boolean wait;
 
     @Mixin private DryRunOption dryRun;
@@ -80,8 +85,8 @@ public final class MemberCommands {
   @Command(
       name = "replace",
       description = {
-        "Fill another disk while the old member stays in use.",
-        "When that is done, the old one becomes faulty."
+        "Replace a member without losing redundancy.",
+        "The old member stays in use while the new disk is rebuilt, and is then marked" + " faulty."
       })
   public static final class Replace extends ArraySubcommand {
 
@@ -95,10 +100,12 @@ public final class MemberCommands {
         description = "The new disk, or a spare of the array.")
     private String with;
 
-    @Option(names = "--force", description = "Take it although it holds other data, which is lost.")
+    @Option(
+        names = "--force",
+        description = "Use the new disk even if it is not empty. Its existing data is lost.")
     private boolean force;
 
-    @Option(names = "--wait", description = "Return when the new disk holds all data.")
+    @Option(names = "--wait", description = "Wait until the new disk has been rebuilt.")
     private boolean wait;
 
     @Mixin private DryRunOption dryRun;
@@ -116,7 +123,10 @@ public final class MemberCommands {
 
   @Command(
       name = "fail",
-      description = {"Stop using a member.", "The last one that holds all data is refused."})
+      description = {
+        "Mark a member as faulty and stop using it.",
+        "The last in-sync member cannot be failed."
+      })
   public static final class Fail extends MemberSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
@@ -126,7 +136,7 @@ public final class MemberCommands {
     }
   }
 
-  @Command(name = "remove", description = "Let go of a faulty member or a spare, and close it.")
+  @Command(name = "remove", description = "Remove a faulty member or a spare from an array.")
   public static final class Remove extends MemberSubcommand {
     @Mixin private DryRunOption dryRun;
 
@@ -147,8 +157,8 @@ public final class MemberCommands {
         "       mirrorctl confirm NAME --missing [--socket PATH]"
       },
       description = {
-        "Tell this node where a disk is that another node adds.",
-        "Or that it is not here."
+        "Give the local path of a disk that another node is adding.",
+        "Use --missing if this node cannot access the disk."
       })
   public static final class Confirm extends ArraySubcommand {
 
@@ -156,16 +166,19 @@ public final class MemberCommands {
         index = "1",
         arity = "0..1",
         paramLabel = "DISK",
-        description = "The disk, as this node names it.")
+        description = "The path or NBD URL of the disk on this node.")
     private Optional<String> disk;
 
-    @Option(names = "--missing", description = "It is not here: the other node gives up adding it.")
+    @Option(
+        names = "--missing",
+        description =
+            "Report that this node cannot access the disk. The other node then does not add it.")
     private boolean missing;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       if (disk.isPresent() == missing) {
-        throw usage("name the disk, or say --missing");
+        throw usage("specify either the disk or --missing");
       }
       return change(console, new NodeRequest.Confirm(array(), disk.map(this::disk)), false, null);
     }

@@ -15,8 +15,8 @@ import picocli.CommandLine.Option;
 @Command(
     name = "repair",
     description = {
-      "Compare all members, and make them equal.",
-      "Interrupting the command ends it."
+      "Compare all members and overwrite the copies that differ.",
+      "Interrupting the command cancels the repair."
     })
 public final class RepairCommand extends ArraySubcommand {
 
@@ -24,20 +24,24 @@ public final class RepairCommand extends ArraySubcommand {
       names = "--from",
       paramLabel = "DISK",
       description =
-          "Whose data is right. Else the disk that matches them, or the one that"
-              + " readers see now. Sectors that no disk holds stay errors without it.")
+          "The disk with the correct data; differing copies on other disks are lost. By"
+              + " default, the source is the disk that matches the checksums or, failing that,"
+              + " the disk that currently serves reads. Without this option, sectors that have"
+              + " no valid copy keep returning errors.")
   private Optional<String> from;
 
   @Option(
       names = "--force",
       description =
-          "With --from: copy its data also where checksums prove it wrong. Else the disks are compared first, and that is refused.")
+          "With --from, copy even the blocks that fail their checksums, which destroys"
+              + " the correct copies. Without this option, the disks are compared first and such"
+              + " a repair is refused.")
   private boolean force;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (force && from.isEmpty()) {
-      throw usage("--force goes with --from");
+      throw usage("--force requires --from");
     }
     Optional<String> source =
         from.isPresent()
@@ -59,7 +63,8 @@ public final class RepairCommand extends ArraySubcommand {
           .filter(disk -> wasProvedWrong(disk, result))
           .ifPresent(disk ->
               console.note(
-                  "--from has copied data of %s that checksums proved wrong; compare the files there with a backup",
+                  "--from copied blocks from %s that failed their checksums; compare the affected"
+                      + " files with a backup",
                   disk));
       return breakOff.ends(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
     }
@@ -77,13 +82,18 @@ public final class RepairCommand extends ArraySubcommand {
     if (wasProvedWrong(disk, found)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "checksums prove data of %s wrong, and --from would copy it over the right data; add --force if you want that, or keep the right data: mirrorctl repair %s"
+          ("%s has blocks that fail their checksums; to keep the correct copies, run"
+                  + " mirrorctl repair %s without a source disk. Adding --force copies the corrupt"
+                  + " blocks instead, and the correct copies are lost")
               .formatted(disk, array));
     }
     if (found.mismatches().size() >= ScrubReport.MOST_RANGES && found.provenBytes() > 0) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the disks differ in too many places to tell whether %s is right in all; add --force to copy it anyway, or keep the right data: mirrorctl repair %s"
+          ("the disks differ in too many places to verify that %s is correct in all of"
+                  + " them; to keep the correct copies, run mirrorctl repair %s without a source"
+                  + " disk. Adding --force copies that disk anyway, and correct copies on other"
+                  + " disks are lost")
               .formatted(disk, array));
     }
   }

@@ -89,7 +89,7 @@ final class ScrubReports {
   private static String text(ScrubResult.Range range) {
     String sectors = "  sectors %d..%d ".formatted(range.firstSector(), range.lastSector());
     if (range.groups().size() == 1) {
-      return sectors + "do not match their checksum, and no disk has other data";
+      return sectors + "do not match their checksum, and no disk has a different copy";
     }
     String groups =
         range.groups().stream().map(group -> String.join(" = ", group)).collect(joining(" / "));
@@ -110,23 +110,28 @@ final class ScrubReports {
           .distinct()
           .forEach(disk ->
               advice.add(
-                  "if %s is wrong again, replace it: mirrorctl replace %s %s --with DISK"
+                  "if %s returns corrupt data again, replace it: mirrorctl replace %s %s --with DISK"
                       .formatted(disk, array, ShellWord.of(disk))));
     } else if (result.provenBytes() > 0 && !isRepair(result)) {
-      advice.add("to rewrite what is wrong: mirrorctl check %s --mend".formatted(array));
+      advice.add("to repair the corrupt blocks: mirrorctl check %s --mend".formatted(array));
     }
     if (result.checksumErrorBytes() > 0) {
       advice.add(
           isRepair(result)
-              ? "what matched on no disk has new checksums now, and may be damaged: compare the files there with a backup"
-              : "restore what matches on no disk from a backup, or accept it as it is: mirrorctl repair %s"
+              ? "blocks without a correct copy now have new checksums, but may be damaged:"
+                  + " compare the affected files with a backup"
+              : ("restore the blocks without a correct copy from a backup; or accept the damage,"
+                      + " which keeps one copy and discards the others and the old checksums: mirrorctl"
+                      + " repair %s")
                   .formatted(array));
     }
     if (!advice.isEmpty()
         && !isRepair(result)
         && result.mismatches().stream().anyMatch(range -> range.wrong().isEmpty())) {
       advice.add(
-          "the other differences have no checksums; this makes them equal: mirrorctl repair %s"
+          ("the other differences have no checksums; if you know which disk is correct,"
+                  + " select it with --from. Otherwise, this keeps the copy that serves reads and"
+                  + " overwrites the others: mirrorctl repair %s")
               .formatted(array));
     }
     return advice;

@@ -13,22 +13,23 @@ public abstract class DiskSubcommand extends Subcommand {
       names = "--disk-tls-ca",
       paramLabel = "FILE",
       description =
-          "For disks at nbds:// URLs: PEM file with the CAs of their servers' certificates; else"
-              + " those that Java knows. If a certificate is for another name than the URL's host, add"
-              + " ?tls-hostname=NAME to the URL.")
+          "PEM file with the CA certificates that verify nbds:// disk servers (default:"
+              + " Java's trust store). If a server's certificate does not match the host in the"
+              + " URL, add ?tls-hostname=NAME to the URL.")
   private Optional<Path> authorities;
 
   @Option(
       names = "--disk-tls-cert",
       paramLabel = "FILE",
       description =
-          "PEM file with the certificate to show to these servers, and those that lead to its CA.")
+          "PEM file with the client certificate for nbds:// disk servers, followed by any"
+              + " intermediate certificates.")
   private Optional<Path> certificates;
 
   @Option(
       names = "--disk-tls-key",
       paramLabel = "FILE",
-      description = "PEM file with its private key, PKCS#8, not encrypted.")
+      description = "PEM file with the client certificate's private key (unencrypted PKCS#8).")
   private Optional<Path> key;
 
   /** Opens disks with the certificates that were given. */
@@ -43,7 +44,7 @@ public abstract class DiskSubcommand extends Subcommand {
    */
   protected final NbdClientTls diskTls() throws IOException {
     if (certificates.isPresent() != key.isPresent()) {
-      throw usage("--disk-tls-cert and --disk-tls-key need each other");
+      throw usage("--disk-tls-cert and --disk-tls-key must be used together");
     }
     var tls = new NbdClientTls(authorities, certificates, key, true);
     if (!tls.equals(NbdClientTls.DEFAULT)) {

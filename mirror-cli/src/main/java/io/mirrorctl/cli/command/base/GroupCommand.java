@@ -16,7 +16,7 @@ public abstract class GroupCommand implements Callable<Integer> {
   @Option(
       names = NAME,
       paramLabel = "PATH",
-      description = "Control socket of the node; may also follow the command.")
+      description = "The node's control socket. This option may also follow the subcommand.")
   Optional<Path> socket;
 
   @Spec private CommandSpec spec;
@@ -34,7 +34,7 @@ public abstract class GroupCommand implements Callable<Integer> {
   public final Integer call() {
     throw new ParameterException(
         spec.commandLine(),
-        "what to do with %s is missing: one of %s"
+        "missing subcommand for %s; use one of %s"
             .formatted(subject, String.join(", ", spec.subcommands().keySet())));
   }
 

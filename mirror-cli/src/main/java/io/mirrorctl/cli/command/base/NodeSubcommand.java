@@ -19,7 +19,9 @@ public abstract class NodeSubcommand extends Subcommand {
   @Option(
       names = "--socket",
       paramLabel = "PATH",
-      description = "Control socket of the node; else $MIRRORCTL_SOCKET, else the default one.")
+      description =
+          "The node's control socket. Without this option, $MIRRORCTL_SOCKET or the"
+              + " default socket is used.")
   private Optional<Path> socket;
 
   /** The node. */

@@ -122,8 +122,8 @@ public abstract class Subcommand implements Callable<Integer> {
     @Option(
         names = "--dry-run",
         description =
-            "Check all that can be checked, say what would be done, and change nothing; fails as the"
-                + " command would.")
+            "Validate the request and print what would be done, without changing anything."
+                + " If validation fails, the exit status is that of the real command.")
     private boolean given;
 
     /** Whether nothing is to be changed. */

@@ -21,7 +21,7 @@ public final class TimeOption {
     Matcher time = TIME.matcher(text.toLowerCase(Locale.ROOT));
     if (!time.matches()) {
       throw new IllegalArgumentException(
-          "%s takes a time as 30s, 5m, 2h or 500ms, not %s".formatted(option, text));
+          "%s takes a time such as 30s, 5m, 2h or 500ms, not %s".formatted(option, text));
     }
     long number = Long.parseLong(time.group(1));
     return switch (time.group(2)) {

@@ -18,20 +18,21 @@ public final class ClusterCommands {
   @Command(
       name = "eject",
       description = {
-        "Put another node out of the cluster.",
-        "Its clients get errors, and its work is taken over when its lease is over. It comes"
-            + " back by itself if it can, so stop it first if it is to stay out. Until then it counts as"
-            + " left, not as lost."
+        "Eject another node from the cluster.",
+        "The ejected node's clients get errors, and another node takes over when its"
+            + " lease expires. A running node rejoins automatically, so stop it first to keep"
+            + " it out. Until it rejoins, its state is left instead of lost."
       })
   public static final class Eject extends NodeSubcommand {
-    @Parameters(paramLabel = "NODE", description = "Its name or number.")
+    @Parameters(paramLabel = "NODE", description = "The name or number of the node.")
     private String victim;
 
     @Option(
         names = "--fenced",
         description =
-            "Your word that it can write no more, as its power is off: instead of the fence command."
-                + " If that is not true, data are destroyed.")
+            "Confirm that the node can no longer write, instead of waiting for the fence"
+                + " command. Power the node off first: if it can still write, it will corrupt the"
+                + " shared arrays.")
     private boolean fenced;
 
     @Mixin private DryRunOption dryRun;
@@ -46,16 +47,15 @@ public final class ClusterCommands {
   @Command(
       name = "leave",
       description = {
-        "Stop the node's shared arrays, and leave the cluster.",
-        "The node runs on with the arrays that it has for itself, and joins again when it is"
-            + " started again."
+        "Stop the node's shared arrays and leave the cluster.",
+        "The node keeps serving its local arrays. It rejoins the cluster when it is" + " restarted."
       })
   public static final class Leave extends NodeSubcommand {
     @Option(
         names = "--shutdown",
         description =
-            "The machine is about to go down: the other nodes list this one as stopping until its"
-                + " process ends, and no regroup waits for it.")
+            "Announce that the host is shutting down. The other nodes list this node as"
+                + " stopping until its process exits, and regroups do not wait for it.")
     private boolean shutdown;
 
     @Override
@@ -66,23 +66,27 @@ public final class ClusterCommands {
 
   @Command(
       name = "regroup",
-      description = {"Have the nodes agree anew on who is there.", "I/O waits meanwhile."})
+      description = {
+        "Make the nodes agree on the cluster membership again.",
+        "I/O is paused during the regroup."
+      })
   public static final class Regroup extends NodeSubcommand {
     @Option(
         names = "--fencing",
         paramLabel = "required|none",
         description =
-            "Also change whether a dead node's work waits for a fence command, on all nodes. It does"
-                + " since a node with --fence has joined; none is refused while a node has one.")
+            "Also set, for the whole cluster, whether a takeover waits for a fence command."
+                + " Fencing becomes required when a node with a fence command joins. The value"
+                + " none is rejected while any node has a fence command.")
     private Optional<String> fencing;
 
     @Option(
         names = "--unreachable",
         paramLabel = "NODE",
         description =
-            "Report that this node cannot reach NODE (its name or number), which is put out unless it"
-                + " keeps up with the regroup. If the two report each other, or half of the nodes are"
-                + " reported, the arbiters decide.")
+            "Report that this node cannot reach NODE (a name or number). NODE is ejected"
+                + " unless it keeps up with the regroup. If two nodes report each other, or half"
+                + " of the nodes are reported, the arbiters decide.")
     private Optional<String> unreachable;
 
     @Override
@@ -93,8 +97,7 @@ public final class ClusterCommands {
     private NodeRequest<NodeRequest.Outcome> request() {
       if (unreachable.isPresent()) {
         if (fencing.isPresent()) {
-          throw usage(
-              "--unreachable and --fencing are two commands; give them one after the other");
+          throw usage("--unreachable and --fencing cannot be combined; run two separate commands");
         }
 
         return new NodeRequest.Unreachable(nodeName(unreachable.get()));
@@ -105,7 +108,7 @@ public final class ClusterCommands {
       return switch (fencing.get()) {
         case "required" -> new NodeRequest.RequireFencing(true);
         case "none" -> new NodeRequest.RequireFencing(false);
-        default -> throw usage("--fencing takes required or none, not %s", fencing.get());
+        default -> throw usage("--fencing must be required or none, not %s", fencing.get());
       };
     }
   }
@@ -114,21 +117,26 @@ public final class ClusterCommands {
       name = "quorum-owner",
       description = {
         "Choose the node that wins an arbitration.",
-        "That counts when the arbiters of several say yes. While there is no owner, any node"
-            + " can choose one; then only the owner can hand the quorum on."
+        "The quorum owner wins if the arbiters of several nodes approve. If there is no"
+            + " owner, any node can choose one. After that, only the owner can transfer"
+            + " ownership."
       })
   public static final class QuorumOwner extends NodeSubcommand {
-    @Parameters(paramLabel = "NODE", arity = "0..1", description = "Its name or number.")
+    @Parameters(
+        paramLabel = "NODE",
+        arity = "0..1",
+        description = "The name or number of the node.")
     private Optional<String> owner;
 
-    @Option(names = "--none", description = "Give the quorum up; only its owner can.")
+    @Option(
+        names = "--none",
+        description = "Release ownership of the quorum. Only the owner can do this.")
     private boolean none;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       if (owner.isPresent() == none) {
-        throw usage(
-            "give the name of a node, or --none; mirrorctl nodes shows who owns the quorum");
+        throw usage("specify either a node or --none; mirrorctl nodes shows the quorum owner");
       }
 
       return order(console, new NodeRequest.SetQuorumOwner(owner.map(this::nodeName)));

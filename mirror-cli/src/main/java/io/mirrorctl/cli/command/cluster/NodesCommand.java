@@ -128,7 +128,7 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   private static String use(ClusterMembers.ZooKeeperUse use) {
-    return "%d commits, %d of them renewals, %d reads, %d changes heard of"
+    return "%d commits, %d of them renewals, %d reads, %d change notifications"
         .formatted(use.commits(), use.renewals(), use.reads(), use.changes());
   }
 
@@ -166,6 +166,6 @@ public class NodesCommand extends NodeSubcommand {
   @Command(
       name = "members",
       hidden = true,
-      description = "Show the nodes of the cluster that the node belongs to, as the command nodes.")
+      description = "Show the nodes of the cluster. This is an alias for the nodes command.")
   public static final class Members extends NodesCommand {}
 }

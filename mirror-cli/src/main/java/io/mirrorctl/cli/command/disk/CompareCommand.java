@@ -27,9 +27,10 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "compare",
     description = {
-      "Compare the data of members of a stopped array.",
-      "Lists the ranges that differ and which disks agree, and those that a disk cannot"
-          + " read or has in its bad-block log. Exit code 1 if there are any.",
+      "Compare the data on the members of a stopped array.",
+      "The command lists the ranges that differ and which disks agree. It also lists"
+          + " ranges that are unreadable or in a bad-block log. The exit status is 1 if any"
+          + " range is listed.",
       "Ranges whose bitmap bits are set are allowed to differ: they are resynced at" + " assembly."
     })
 public final class CompareCommand extends DiskSubcommand {
@@ -48,7 +49,7 @@ public final class CompareCommand extends DiskSubcommand {
 
   private ExitCode compare(Console console) throws IOException {
     if (disks.size() < 2) {
-      throw usage("compare takes two disks or more");
+      throw usage("compare requires at least two disks");
     }
     List<String> names = distinctDisks(disks);
     Disks opener = disks();
@@ -72,7 +73,8 @@ public final class CompareCommand extends DiskSubcommand {
         throw e;
       }
       BlockDevice device = opener.open(disk, new DeviceAccess.ReadOnly());
-      console.note("%s is not writable, so nobody can be kept from changing it meanwhile", disk);
+      console.note(
+          "%s is not writable, so it cannot be locked against changes during the comparison", disk);
       return device;
     }
   }
@@ -83,12 +85,12 @@ public final class CompareCommand extends DiskSubcommand {
       Superblock s = member.superblock();
       if (member.isRecovering()) {
         console.note(
-            "%s is being rebuilt: from sector %d on it is not expected to agree",
+            "%s is being rebuilt: differences are expected from sector %d onward",
             member.device().name(), s.recoveryOffset());
       }
       if (s.events() != first.events()) {
         console.note(
-            "%s has %d events, %s has %d: one of them missed changes of the array",
+            "%s has %d events, %s has %d: one of them is stale",
             member.device().name(), s.events(), members.getFirst().device().name(), first.events());
       }
       if (member.metadata().badBlockLog() instanceof BadBlockLogRead.Corrupt corrupt) {
@@ -96,7 +98,7 @@ public final class CompareCommand extends DiskSubcommand {
       }
       if (s.size() != first.size()) {
         console.note(
-            "%s uses %d sectors, %s %d: what they have in common is compared",
+            "%s uses %d sectors and %s uses %d: only the common range is compared",
             member.device().name(), s.size(), members.getFirst().device().name(), first.size());
       }
     }
@@ -132,7 +134,7 @@ public final class CompareCommand extends DiskSubcommand {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
-      console.note("the bitmap of %s is left out: %s", member.device().name(), e.getMessage());
+      console.note("the bitmap of %s is ignored: %s", member.device().name(), e.getMessage());
     }
   }
 }

@@ -33,12 +33,13 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
           case SuperblockRead.Absent absent ->
               throw failed("%s: not a member of an array: %s", name, absent.reason());
           case SuperblockRead.Corrupt corrupt ->
-              throw failed("%s: %s; leave the disk out", name, corrupt);
+              throw failed("%s: %s; omit this disk", name, corrupt);
           case SuperblockRead.Unsupported unsupported ->
               throw failed("%s: cannot be compared: %s", name, unsupported.reason());
         };
     if (!superblock.isActive()) {
-      throw failed("%s: a spare or faulty disk, its data means nothing; leave it out", name);
+      throw failed(
+          "%s: a spare or faulty disk has no current data to compare; omit this disk", name);
     }
     return new ComparedMember(device, metadata, superblock);
   }
@@ -49,7 +50,8 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     for (ComparedMember member : members) {
       if (!member.superblock.setUuid().equals(first.superblock.setUuid())) {
         throw failed(
-            "%s is a member of array %s, %s of array %s; name members of one array",
+            "%s is a member of array %s, but %s belongs to array %s; specify members of the"
+                + " same array",
             first.device.name(), first.arrayText(), member.device.name(), member.arrayText());
       }
     }

@@ -41,12 +41,12 @@ record ComparisonReport(
       }
       if (unread > 0) {
         report.line(
-            "not readable on every member: %s of %s; the array, once assembled, takes those from members that have them"
+            "not readable on every member: %s of %s; the assembled array reads these ranges from the members that have them"
                 .formatted(ByteSize.text(unread), ByteSize.text(bytes)));
       }
       report.line(
           differing == 0
-              ? "no difference in what can be read"
+              ? "no differences in the readable data"
               : "different: %s of %s, in %d ranges%s"
                   .formatted(
                       ByteSize.text(differing),
@@ -62,15 +62,15 @@ record ComparisonReport(
     boolean noBitmap = members.stream().allMatch(m -> m.metadata().bitmapKind() == BitmapKind.NONE);
     if (noBitmap) {
       return members.stream().allMatch(m -> m.superblock().isClean())
-          ? "; the array was stopped clean, so they should not be"
-          : "; the array was not stopped clean and is resynced at assembly";
+          ? "; this is unexpected, because the array was stopped cleanly"
+          : "; the array was not stopped cleanly and is resynced at assembly";
     }
     boolean complete = result.ranges().size() == result.rangeCount();
     return complete
             && result.ranges().stream()
                 .filter(Difference::isDifferent)
                 .allMatch(d -> coverage(d).equals("all"))
-        ? "; bitmap bits cover all of them, they are resynced at assembly"
+        ? "; bitmap bits cover all of them, so they are resynced at assembly"
         : "; not all of them are covered by bitmap bits: a scrub (check, repair) will find those";
   }
 

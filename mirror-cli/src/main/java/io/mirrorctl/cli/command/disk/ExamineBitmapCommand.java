@@ -21,8 +21,8 @@ import picocli.CommandLine.Command;
 @Command(
     name = "examine-bitmap",
     description = {
-      "Print the write-intent bitmap of disks, as mdadm -X.",
-      "Exit code 1 if one of them has no bitmap, or one that is damaged."
+      "Print each disk's write-intent bitmap, like mdadm -X.",
+      "The exit status is 1 if a bitmap is missing or damaged."
     })
 public final class ExamineBitmapCommand extends ExamineSubcommand {
 

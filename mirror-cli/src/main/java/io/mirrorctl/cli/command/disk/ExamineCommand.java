@@ -27,8 +27,8 @@ import picocli.CommandLine.Command;
 @Command(
     name = "examine",
     description = {
-      "Print the superblock of disks, as mdadm --examine.",
-      "Exit code 1 if one of them has none, or one that is damaged or cannot be assembled."
+      "Print each disk's superblock, like mdadm --examine.",
+      "The exit status is 1 if a superblock is missing, damaged or unsupported."
     })
 public final class ExamineCommand extends ExamineSubcommand {
 

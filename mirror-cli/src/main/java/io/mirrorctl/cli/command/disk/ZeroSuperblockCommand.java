@@ -22,9 +22,10 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "zero-superblock",
     description = {
-      "Make disks members of no array any more.",
-      "It overwrites their superblocks, damaged ones too. Data and bitmap stay. Refused"
-          + " (exit code 4) while anybody uses one of the disks; then none is changed."
+      "Erase the md superblocks of disks.",
+      "The array can no longer be assembled from these disks, although their data and"
+          + " bitmaps are not erased. Damaged superblocks are erased too. If any of the"
+          + " disks is in use, the command changes nothing and exits with status 4."
     })
 public final class ZeroSuperblockCommand extends DiskSubcommand {
   @Parameters(arity = "1..*", paramLabel = "DISK", description = "File, block device or NBD URL.")
@@ -32,7 +33,9 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
 
   @Option(
       names = "--force",
-      description = "Overwrite the place of a superblock also where none can be seen.")
+      description =
+          "Overwrite the superblock location even if no superblock is found. Any other"
+              + " data at that location is lost.")
   private boolean force;
 
   @Mixin private DryRunOption dryRun;

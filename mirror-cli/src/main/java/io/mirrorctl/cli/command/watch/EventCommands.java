@@ -133,11 +133,12 @@ final class EventCommands implements AutoCloseable {
       env.io().execute(() -> feed(process, event));
       if (!process.waitFor(settings.limit().toMillis(), TimeUnit.MILLISECONDS)) {
         console.note(
-            "%s was killed for %s of %s: it had not ended after %d ms; --exec-timeout gives it more",
+            "%s was killed for %s of %s: it was still running after %d ms; raise"
+                + " --exec-timeout to allow more time",
             settings.command(), event.event(), event.array(), settings.limit().toMillis());
       } else if (process.exitValue() != 0) {
         console.note(
-            "%s ended with status %d for %s",
+            "%s exited with status %d for %s",
             settings.command(), process.exitValue(), event.event());
       }
     } finally {

@@ -18,14 +18,14 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "locks",
     description = {
-      "Show the locks by which nodes share an array.",
-      "For each: which nodes hold it or wait for it, and for how long."
+      "Show the cluster locks of shared arrays.",
+      "The output shows which nodes hold or wait for each lock, and for how long."
     })
 public final class LocksCommand extends NodeSubcommand {
   @Parameters(
       paramLabel = "NAME",
       arity = "0..1",
-      description = "The array; all that are shared if left out.")
+      description = "The name of the array (default: all shared arrays).")
   private Optional<String> name;
 
   @Override

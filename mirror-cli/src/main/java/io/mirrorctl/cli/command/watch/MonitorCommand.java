@@ -25,8 +25,8 @@ import picocli.CommandLine.Option;
 @Command(
     name = "monitor",
     description = {
-      "Show what is wrong, then events as they happen.",
-      "It ends when it is interrupted, or with the node."
+      "Show current problems, then events as they happen.",
+      "The command runs until it is interrupted or the node stops."
     })
 public final class MonitorCommand extends NodeSubcommand {
   private static final Duration PAUSE = Duration.ofSeconds(1);
@@ -37,27 +37,30 @@ public final class MonitorCommand extends NodeSubcommand {
       split = ",",
       completionCandidates = EventNames.class,
       description =
-          "Only events of this name. May be repeated. mirrorctl help events explains them.")
+          "Show only events with this name. This option may be repeated. See mirrorctl"
+              + " help events.")
   private Set<String> names = new LinkedHashSet<>();
 
   @Option(
       names = "--min-severity",
       paramLabel = "SEVERITY",
       description =
-          "Only events of this severity or above: ${COMPLETION-CANDIDATES}. If left out, people see"
-              + " all but debug.")
+          "Show only events of this severity or higher: ${COMPLETION-CANDIDATES}. By"
+              + " default, text output omits debug events.")
   private Optional<Severity> least;
 
   @Option(
       names = "--exec",
       paramLabel = "CMD",
       description = {
-        "Run this shell command for each event, one after the other, as CMD EVENT ARRAY DISK. The"
-            + " event is a line of JSON on its standard input, and is in MIRRORCTL_EVENT, _SEVERITY,"
-            + " _ARRAY, _DISK, _NODE, _ACTION, _TIME, _MESSAGE and _STATE, which is true for what is"
-            + " wrong already. MIRRORCTL_SOCKET is the node's. The output goes to standard error. If"
-            + " the command fails, monitor reports it and continues. While 1000 events wait for the"
-            + " command, it misses further ones, and an event events-lost gives their number."
+        "Run this shell command as CMD EVENT ARRAY DISK for each event, one at a time."
+            + " The command receives the event as a line of JSON on standard input, and in the"
+            + " variables MIRRORCTL_EVENT, _SEVERITY, _ARRAY, _DISK, _NODE, _ACTION, _TIME,"
+            + " _MESSAGE and _STATE (true for a problem that already existed)."
+            + " MIRRORCTL_SOCKET is the node's control socket. The command's output goes to"
+            + " standard error. If the command fails, monitor reports the failure and"
+            + " continues. Up to 1000 events are queued; further events are dropped and"
+            + " counted in an events-lost event."
       })
   private Optional<String> exec;
 
@@ -65,13 +68,16 @@ public final class MonitorCommand extends NodeSubcommand {
       names = "--exec-timeout",
       paramLabel = "TIME",
       defaultValue = "60s",
-      description = "Kill the command after this time: 30s, 5m; ${DEFAULT-VALUE} if left out.")
+      description =
+          "Kill the --exec command after this time, such as 30s or 5m (default:"
+              + " ${DEFAULT-VALUE}).")
   private String limit;
 
   @Option(
       names = "--reconnect",
       description =
-          "If the node is not running, or ends, wait for it. What was reported is not repeated.")
+          "Wait for the node if it is not running or stops. Problems that were already"
+              + " reported are not repeated.")
   private boolean reconnect;
 
   /** For completion. */
@@ -126,7 +132,7 @@ public final class MonitorCommand extends NodeSubcommand {
     for (String name : names) {
       if (!NodeEvent.names().contains(name)) {
         throw usage(
-            "no event %s%s",
+            "unknown event %s%s",
             name,
             Guess.of(name, NodeEvent.names()).map("; did you mean %s?"::formatted).orElse(""));
       }
@@ -154,7 +160,7 @@ public final class MonitorCommand extends NodeSubcommand {
     } catch (NodeClient.NodeEnded e) {
       throw new CommandException(
           ExitCode.NO_NODE,
-          "the node at %s has ended, and with it what it had to tell; see its log if nobody stopped it"
+          "the node at %s has stopped; check its log if this was unexpected"
               .formatted(node.socket()),
           e);
     }
@@ -168,7 +174,8 @@ public final class MonitorCommand extends NodeSubcommand {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
-      console.note("the node is of an older release and tells only what happens from now on");
+      console.note(
+          "the node runs an older release, which reports new events but not existing problems");
       node.ask(new NodeRequest.Monitor(), NodeEvent.class, listener);
     }
   }
@@ -176,7 +183,7 @@ public final class MonitorCommand extends NodeSubcommand {
   private Duration limit() {
     Duration time = time("--exec-timeout", limit);
     if (time.isZero()) {
-      throw usage("--exec-timeout takes a time above 0");
+      throw usage("--exec-timeout must be greater than 0");
     }
     return time;
   }

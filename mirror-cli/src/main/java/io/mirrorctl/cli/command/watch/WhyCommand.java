@@ -16,14 +16,14 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "why",
     description = {
-      "Show what is waiting, for what, since when, and what to do.",
-      "That is about clients and commands of this node, and the node itself."
+      "Explain why requests are blocked and what to do about it.",
+      "The report covers this node, its clients and its running commands."
     })
 public final class WhyCommand extends NodeSubcommand {
   @Parameters(
       paramLabel = "NAME",
       arity = "0..1",
-      description = "The array; all of them, and the node itself, if left out.")
+      description = "The name of the array (default: all arrays and the node itself).")
   private Optional<String> name;
 
   @Override
@@ -40,7 +40,7 @@ public final class WhyCommand extends NodeSubcommand {
       return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
     }
     if (waiters.isEmpty()) {
-      report.line("nothing waits");
+      report.line("no requests are blocked; mirrorctl status shows the health of the arrays");
     }
     waiters.forEach(
         waiter -> addLines(waiter, "", waiter.array().map(name -> name + ": ").orElse(""), report));

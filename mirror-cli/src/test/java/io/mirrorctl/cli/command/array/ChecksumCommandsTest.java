@@ -124,7 +124,7 @@ class ChecksumCommandsTest {
     assertThat(failed("check", "m", "--mend").out())
         .contains(
             "1 KiB differed, of which 512 bytes were mended; 8 KiB match their checksums on no disk",
-            "sectors 8..15 do not match their checksum, and no disk has other data",
+            "sectors 8..15 do not match their checksum, and no disk has a different copy",
             "sectors 32..32 differ: %s / %s; none matches the checksum".formatted(a, b),
             "mirrorctl repair m");
     assertThat(detail().at("/checksums/unresolvedBlocks").asLong()).isEqualTo(2);
@@ -132,7 +132,7 @@ class ChecksumCommandsTest {
     assertThat(failed("check", "m", "--json").json().get("checksumErrorBytes").asLong())
         .isEqualTo(2 * BLOCK);
 
-    assertThat(done("repair", "m").out()).contains("has new checksums now");
+    assertThat(done("repair", "m").out()).contains("now have new checksums");
 
     done("check", "m");
   }
@@ -141,20 +141,22 @@ class ChecksumCommandsTest {
   void aRepairFromTheWrongDiskIsRefusedUnlessForced() throws IOException {
     covered();
     spoil(a, 1, "rot");
-    assertThat(done("repair", "m", "--from", b).err()).doesNotContain("proved wrong");
+    assertThat(done("repair", "m", "--from", b).err()).doesNotContain("failed their checksums");
     spoil(a, 1, "rot");
 
     Path alias = Files.createSymbolicLink(directory.resolve("alias"), a);
     String refusal = ended(4, rig.run("repair", "m", "--from", alias)).err();
-    assertThat(refusal).contains("checksums prove data of " + a + " wrong", "--force");
+    assertThat(refusal)
+        .containsSubsequence(
+            a + " has blocks that fail their checksums", "mirrorctl repair m", "--force", "lost");
     assertThat(failed("check", "m").out()).as("nothing was copied").contains("wrong: " + a + "\n");
-    done(advice(refusal, "repair .*"));
+    done(advice(refusal, "repair \\S+"));
     done("check", "m");
 
     spoil(a, 1, "rot");
     assertThat(done("repair", "m", "--from", a, "--force").err())
-        .contains(a + " that checksums proved wrong");
-    assertThat(ended(2, rig.run("repair", "m", "--force")).err()).contains("goes with --from");
+        .contains(a + " that failed their checksums");
+    assertThat(ended(2, rig.run("repair", "m", "--force")).err()).contains("requires --from");
   }
 
   /** The words of a command that a text advises, as they are printed after {@code mirrorctl}. */

@@ -169,9 +169,9 @@ class CompareCommandTest {
     assertThat(run.err())
         .contains(
             first + " is a member of array ",
-            other + " of array ",
+            other + " belongs to array ",
             "vol1",
-            "name members of one array");
+            "specify members of the same array");
   }
 
   @Test
@@ -238,8 +238,8 @@ class CompareCommandTest {
             """
             sectors 4..11 (4 KiB at byte 2048): not readable on %s (bad-block log)
             sectors 18432..18432 (512 bytes at byte 9437184): %s / %s
-            not readable on every member: 4 KiB of 23 MiB; the array, once assembled, takes those \
-            from members that have them
+            not readable on every member: 4 KiB of 23 MiB; the assembled array reads these ranges \
+            from the members that have them
             different: 512 bytes of 23 MiB, in 1 ranges; not all of them are covered by bitmap \
             bits: a scrub (check, repair) will find those
             """
@@ -261,7 +261,7 @@ class CompareCommandTest {
     var run = Cli.run("compare", first, third);
 
     assertThat(run.code()).isEqualTo(1);
-    assertThat(run.out()).endsWith("no difference in what can be read\n");
+    assertThat(run.out()).endsWith("no differences in the readable data\n");
   }
 
   @Test

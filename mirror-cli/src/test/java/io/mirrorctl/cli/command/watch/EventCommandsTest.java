@@ -77,7 +77,9 @@ class EventCommandsTest {
     }
 
     assertThat(lines("ran")).hasSize(2);
-    assertThat(told.toString().lines()).hasSize(2).allMatch(l -> l.contains("ended with status 3"));
+    assertThat(told.toString().lines())
+        .hasSize(2)
+        .allMatch(l -> l.contains("exited with status 3"));
   }
 
   @Test

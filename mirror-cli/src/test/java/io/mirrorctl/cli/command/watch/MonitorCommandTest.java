@@ -171,7 +171,7 @@ class MonitorCommandTest {
     Cli.Run run = rig.run("monitor", "--event", "member-in-sync,member-faild");
 
     assertThat(run.code()).isEqualTo(2);
-    assertThat(run.err()).contains("no event member-faild; did you mean member-failed?");
+    assertThat(run.err()).contains("unknown event member-faild; did you mean member-failed?");
   }
 
   @Test

@@ -14,6 +14,9 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
 class WhyCommandTest {
+  private static final String NOTHING_BLOCKED =
+      "no requests are blocked; mirrorctl status shows the health of the arrays\n";
+
   @TempDir Path directory;
   private NodeRig rig;
 
@@ -29,12 +32,12 @@ class WhyCommandTest {
 
   @Test
   void nothingWaitsOnANodeWithoutArraysAndOnOneThatIsIdle() throws IOException {
-    assertThat(rig.run("why").out()).isEqualTo("nothing waits\n");
+    assertThat(rig.run("why").out()).isEqualTo(NOTHING_BLOCKED);
     rig.mirror();
 
     assertThat(rig.run("why", "m"))
         .satisfies(run -> assertThat(run.code()).isZero())
-        .satisfies(run -> assertThat(run.out()).isEqualTo("nothing waits\n"));
+        .satisfies(run -> assertThat(run.out()).isEqualTo(NOTHING_BLOCKED));
     assertThat(rig.run("why", "--json").json().get("waits").isEmpty()).isTrue();
     assertThat(rig.run("why", "x").err()).contains("no array x: this node has m");
   }
@@ -65,6 +68,6 @@ class WhyCommandTest {
     rig.run("sync", "m", "--resume");
     assertThat(rig.run("wait", "m").code()).isZero();
     Awaitility.await() // a slow disk may still be asked to clear bits
-        .untilAsserted(() -> assertThat(rig.run("why").out()).isEqualTo("nothing waits\n"));
+        .untilAsserted(() -> assertThat(rig.run("why").out()).isEqualTo(NOTHING_BLOCKED));
   }
 }
