@@ -65,6 +65,9 @@ class PageIT {
         assertThat(browser.text()).contains(markup, "\\u202exxx");
         assertThat(browser.value("document.querySelectorAll('img, b').length")).isEqualTo("0");
         assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
+        assertThat(browser.value("disk({path: '', state: 'in-sync'}, []).textContent"))
+            .as("a disk without latency samples")
+            .isEqualTo("in sync");
       }
     }
   }
