@@ -1,8 +1,10 @@
 package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.command.base.Guess;
 import io.mirrorctl.node.answer.ByteSize;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import picocli.CommandLine;
@@ -23,6 +25,10 @@ final class Misuse {
           "start", "assemble",
           "mount", "attach",
           "events", "monitor");
+
+  /** Commands that mdadm writes as an option after the array, as in {@code vol --fail DISK}. */
+  private static final ImmutableSet<String> MDADM_MEMBER_OPTIONS =
+      ImmutableSet.of("--add", "--re-add", "--fail", "--remove");
 
   private Misuse() {}
 
@@ -56,6 +62,10 @@ final class Misuse {
     if (!(e instanceof UnmatchedArgumentException unmatched)) {
       return "%s; see %s --help".formatted(e.getMessage().replaceFirst("^Error: ", ""), command);
     }
+    if (command.equals("mirrorctl create")
+        && unmatched.getUnmatched().getFirst().matches("-{2}level(=.*)?|-l[0-9]*")) {
+      return problem(unmatched) + "; omit it, because every array is RAID1";
+    }
     Optional<String> guess = guess(unmatched);
     return "%s; %s"
         .formatted(
@@ -83,6 +93,10 @@ final class Misuse {
     Set<String> options = at.getCommandSpec().optionsMap().keySet();
     if (at.getParent() != null) {
       return Guess.of(typed, e.isUnknownOption() ? options : at.getSubcommands().keySet());
+    }
+    List<String> words = e.getUnmatched();
+    if (!e.isUnknownOption() && words.size() > 1 && MDADM_MEMBER_OPTIONS.contains(words.get(1))) {
+      return Optional.of("mirrorctl %s NAME DISK".formatted(words.get(1).substring(2)));
     }
     Set<String> commands = CommandGroup.names();
     String word = typed.replaceFirst("^--", "");

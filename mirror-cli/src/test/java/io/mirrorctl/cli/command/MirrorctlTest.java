@@ -143,6 +143,24 @@ class MirrorctlTest {
     assertThat(Cli.run("xyzzy").err()).endsWith("; see mirrorctl --help\n");
   }
 
+  @ParameterizedTest
+  @CsvSource({"add", "re-add", "fail", "remove"})
+  void mdadmMemberSyntaxSuggestsTheEquivalentCommand(String command) {
+    var run = Cli.run("vol", "--" + command, "a");
+
+    assertThat(run.code()).isEqualTo(2);
+    assertThat(run.err()).endsWith("did you mean mirrorctl " + command + " NAME DISK?\n");
+  }
+
+  @ParameterizedTest
+  @CsvSource({"--level=1", "--level", "-l1"})
+  void createExplainsWhyItHasNoLevelOption(String option) {
+    var run = Cli.run("create", "vol", "a", "b", option);
+
+    assertThat(run.code()).isEqualTo(2);
+    assertThat(run.err()).contains(option, "every array is RAID1");
+  }
+
   @Test
   void whatIsMissingIsSaidInOnePlainLine() {
     var run = Cli.run("sync", "m");
