@@ -1,15 +1,19 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ClaimOwner;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
@@ -135,6 +139,7 @@ final class ArrayUse {
       finishAtomicWrites(assembly);
       return;
     }
+    refuseStale(assembly.plan());
     if (claims.isPresent()) {
       claim(claims.get());
     }
@@ -142,6 +147,7 @@ final class ArrayUse {
     try {
       claims.ifPresent(OwnershipClaims::begin); // a disk that hangs can hold up the rest
       Optional<ChecksumCodec.Label> label = checksums.find(count);
+      recordStart();
       new ArrayStart(parts, assembly).run();
       notices = notices.and(checksums.begin(label, count));
       finishAtomicWrites(assembly);
@@ -153,6 +159,28 @@ final class ArrayUse {
         claims.ifPresent(OwnershipClaims::release);
       }
     }
+  }
+
+  private void refuseStale(AssemblyPlan plan) throws IOException {
+    if (!cluster.otherSlots().isEmpty() || (options.run() && options.force())) {
+      return;
+    }
+    Map<String, Superblock> disks = new LinkedHashMap<>();
+    for (Leg leg : members.current().inSync()) {
+      disks.put(leg.member().disk(), leg.member().superblock());
+    }
+    cluster.refuseStale(disks, !Absentees.of(plan.placed(), plan.freshest()).numbers().isEmpty());
+  }
+
+  /**
+   * The first node records the members before it writes their superblocks with the next event
+   * count. In the opposite order, a crash could leave a disk that no longer lists the missing
+   * members, while the cluster still allows a start from those.
+   */
+  private void recordStart() throws IOException {
+    MemberSet set = members.current();
+    boolean alone = cluster.otherSlots().isEmpty();
+    cluster.recordStart(InSyncMembers.of(alone ? set.withEvents(set.events() + 1) : set));
   }
 
   private void claim(OwnershipClaims own) throws IOException {

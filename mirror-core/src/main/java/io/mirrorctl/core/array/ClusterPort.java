@@ -1,13 +1,17 @@
 package io.mirrorctl.core.array;
 
 import static com.google.common.base.Preconditions.checkArgument;
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
+import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.RedoArea;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -70,6 +74,26 @@ public interface ClusterPort {
    *     part in the array is over then
    */
   void transact(SetChange change) throws IOException;
+
+  /**
+   * Checks the disks from which the first node is about to start the array. Nothing has been
+   * written to them yet.
+   *
+   * @param disks those that are in sync according to the available superblocks, by name
+   * @param membersMissing whether these superblocks list members that are not available
+   * @throws ArrayException if the cluster knows that all these disks are stale
+   */
+  default void refuseStale(Map<String, Superblock> disks, boolean membersMissing)
+      throws IOException {}
+
+  /** Records in the cluster with which members this node is about to use the array. */
+  default void recordStart(InSyncMembers members) throws IOException {}
+
+  /**
+   * Ensures that the cluster has recorded a change that another node has made, because nodes of
+   * earlier releases do not record theirs. I/O is still held on all nodes.
+   */
+  default void recordPeerChange(InSyncMembers members) throws IOException {}
 
   /** Runs it while no other node changes the set of members, comes or goes. */
   void exclusively(Work work) throws IOException;
@@ -285,6 +309,21 @@ public interface ClusterPort {
    */
   record Incoming(int number, UUID device, String disk) {}
 
+  /**
+   * The members that hold all data of an array at a given event count.
+   *
+   * @param disks their names, by device UUID. Each node may have its own name for a disk
+   */
+  record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {
+    static InSyncMembers of(MemberSet set) {
+      return new InSyncMembers(
+          set.events(),
+          set.inSync().stream()
+              .map(Leg::member)
+              .collect(toImmutableMap(Member::uuid, Member::disk)));
+    }
+  }
+
   /** Something that other nodes must not interfere with. */
   @FunctionalInterface
   interface Work {
@@ -296,7 +335,12 @@ public interface ClusterPort {
    *
    * @param source number of a member that has it
    */
-  record Committed(long events, int source) {}
+  record Committed(InSyncMembers inSync, int source) {
+    /** Returns the event count of the superblocks. */
+    public long events() {
+      return inSync.events();
+    }
+  }
 
   /**
    * Where data is copied.

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.Condemned.Losses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -376,7 +377,8 @@ final class SetCommits {
 
   private ClusterPort.Committed committed() {
     return new ClusterPort.Committed(
-        members.current().events(), members.current().inSync().getFirst().member().devNumber());
+        InSyncMembers.of(members.current()),
+        members.current().inSync().getFirst().member().devNumber());
   }
 
   /**

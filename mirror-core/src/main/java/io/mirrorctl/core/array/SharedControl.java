@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
@@ -272,6 +273,7 @@ final class SharedControl implements ArrayControl {
               .formatted(events, settlement.events()));
     }
     goBy(settlement, settlement.set());
+    parts.cluster().recordPeerChange(InSyncMembers.of(members.current()));
   }
 
   private Settlement readAll(OptionalLong decided) throws IOException {

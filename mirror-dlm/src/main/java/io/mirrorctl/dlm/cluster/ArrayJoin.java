@@ -33,6 +33,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -120,7 +121,7 @@ final class ArrayJoin {
       lease.about(identity.uuid(), claims());
       joinLockspace(identity);
       List<LateRange> late = node.late().of(identity.uuid());
-      ClusterArray array = assemble(rangesOf(identity), late);
+      ClusterArray array = assemble(identity.uuid(), rangesOf(identity), late);
       node.late().settled(identity.uuid(), late);
       joined = true;
       return array;
@@ -289,13 +290,14 @@ final class ArrayJoin {
     return Await.done(outcome, "joining the nodes that have %s in use".formatted(name));
   }
 
-  private ClusterArray assemble(Optional<Long> rangeBytes, List<LateRange> late)
+  private ClusterArray assemble(UUID uuid, Optional<Long> rangeBytes, List<LateRange> late)
       throws IOException {
     Lockspace lockspace = channel.lockspace();
     var slots = new Slots(lockspace);
     slots.takeOwn();
     var token = new Token(channel.channel(), slots);
-    var changes = new Changes(token, inbox, paths, node.env(), node::halt);
+    var registry = new InSyncRegistry(node.lockspaces(), uuid);
+    var changes = new Changes(token, inbox, paths, registry, node.env(), node::halt);
     var looks = new PathLooks(slots, token, inbox, paths, node.env());
     var turns = new ResyncTurns(lockspace, slots, channel.channel());
     var fence =
@@ -309,6 +311,7 @@ final class ArrayJoin {
             deaths,
             takeover::finish,
             changes,
+            registry,
             paths,
             looks,
             new LostWays(slots, token, inbox, paths, node.membership().store(), node.env()),

@@ -5,8 +5,10 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -25,6 +27,7 @@ final class ArrayPort implements ClusterPort {
   private final TakeoverCount deaths;
   private final Runnable takeover;
   private final Changes changes;
+  private final InSyncRegistry registry;
   private final DiskPaths paths;
   private final PathLooks looks;
   private final LostWays ways;
@@ -45,6 +48,7 @@ final class ArrayPort implements ClusterPort {
       TakeoverCount deaths,
       Runnable takeover,
       Changes changes,
+      InSyncRegistry registry,
       DiskPaths paths,
       PathLooks looks,
       LostWays ways,
@@ -57,6 +61,7 @@ final class ArrayPort implements ClusterPort {
     this.deaths = deaths;
     this.takeover = takeover;
     this.changes = changes;
+    this.registry = registry;
     this.paths = paths;
     this.looks = looks;
     this.ways = ways;
@@ -105,6 +110,22 @@ final class ArrayPort implements ClusterPort {
   @Override
   public void transact(SetChange change) throws IOException {
     changes.transact(change);
+  }
+
+  @Override
+  public void refuseStale(Map<String, Superblock> disks, boolean membersMissing)
+      throws IOException {
+    registry.refuseStale(disks, membersMissing);
+  }
+
+  @Override
+  public void recordStart(InSyncMembers members) throws IOException {
+    registry.record(members);
+  }
+
+  @Override
+  public void recordPeerChange(InSyncMembers members) throws IOException {
+    registry.recordIfNewer(members);
   }
 
   @Override

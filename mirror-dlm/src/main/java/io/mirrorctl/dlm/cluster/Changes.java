@@ -41,16 +41,24 @@ final class Changes {
   private final Token token;
   private final Inbox inbox;
   private final DiskPaths paths;
+  private final InSyncRegistry registry;
   private final Env env;
   private final Consumer<String> halt;
 
   /**
    * @param halt ends this node's part in the cluster at once
    */
-  Changes(Token token, Inbox inbox, DiskPaths paths, Env env, Consumer<String> halt) {
+  Changes(
+      Token token,
+      Inbox inbox,
+      DiskPaths paths,
+      InSyncRegistry registry,
+      Env env,
+      Consumer<String> halt) {
     this.token = token;
     this.inbox = inbox;
     this.paths = paths;
+    this.registry = registry;
     this.env = env;
     this.halt = halt;
   }
@@ -268,7 +276,8 @@ final class Changes {
   }
 
   /**
-   * Lets all nodes go by what the members show, and then the members say so.
+   * Records the change in ZooKeeper, has all nodes adopt it, and then finalizes the superblocks.
+   * I/O is held, so no write is acknowledged before the cluster knows which disks lack it.
    *
    * @return the events that they show in the end
    */
@@ -278,6 +287,7 @@ final class Changes {
     Optional<Committed> next = Optional.of(first);
     while (next.isPresent()) {
       told = next.get();
+      registry.record(told.inSync());
       var _ = held.send(new MetadataUpdated(told.events(), told.source()));
       next = limited("ending a change of the members", conclude);
     }

@@ -67,5 +67,7 @@ enum Fault {
   /** An operator has a member replaced. */
   REPLACE,
   /** An operator lets the array use all of its disks. */
-  GROW
+  GROW,
+  /** All hosts crash around a membership change, and one returns with a single disk. */
+  BLACKOUT
 }

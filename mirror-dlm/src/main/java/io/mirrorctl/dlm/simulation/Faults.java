@@ -29,6 +29,7 @@ final class Faults {
   private final World world;
   private final Simulation simulation;
   private final SplittableRandom random;
+  private final Blackouts blackouts;
   private int count;
   private boolean deadStay;
 
@@ -36,6 +37,7 @@ final class Faults {
     this.world = world;
     this.simulation = world.simulation();
     this.random = simulation.random().split();
+    this.blackouts = new Blackouts(world, host -> operate(host, "fail", this::failAny));
   }
 
   int count() {
@@ -111,6 +113,7 @@ final class Faults {
                       .members()
                       .growSize(World.ARRAY_SECTORS, false, random.nextBoolean()));
       case REPLACE -> replace(host);
+      case BLACKOUT -> blackouts.run();
     }
   }
 
@@ -442,11 +445,11 @@ final class Faults {
 
   /** And takes it back later. */
   private void failMember(Host host) {
-    operate(
-        host,
-        "fail",
-        array -> array.array().members().fail(any(array.array().status().members()).disk()),
-        () -> later(this::repair));
+    operate(host, "fail", this::failAny, () -> later(this::repair));
+  }
+
+  private void failAny(ClusterArray array) throws IOException {
+    array.array().members().fail(any(array.array().status().members()).disk());
   }
 
   private interface OnDisk {

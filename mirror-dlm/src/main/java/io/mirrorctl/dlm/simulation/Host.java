@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -29,6 +30,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A host with a node on it, which joins, takes the array into use, and comes back when it was put
@@ -73,6 +75,11 @@ final class Host {
   /** Whether an operator does what a refusal has said, as all disks are at hand. */
   private boolean runs;
 
+  /** If set, the current process starts the array from this disk alone, with {@code --run}. */
+  private @Nullable SharedDisk onlyDisk;
+
+  private @Nullable String refusal;
+
   Host(int number, World world) {
     this.number = number;
     this.world = world;
@@ -87,6 +94,8 @@ final class Host {
 
   private void start() {
     processes++;
+    onlyDisk = null;
+    refusal = null;
     process = world.simulation().node("n" + number + "." + processes);
     process.drift((int) world.simulation().between(-MOST_DRIFT, MOST_DRIFT));
     env = process.threadedEnv();
@@ -133,6 +142,17 @@ final class Host {
       world.trace().say("%s starts again", this);
       start();
     }
+  }
+
+  /** Restarts the killed process, which then starts the array from this disk alone. */
+  void restartWithOnly(SharedDisk disk) {
+    restart();
+    onlyDisk = disk;
+  }
+
+  /** Returns why the current process last refused to start the array from its disks. */
+  Optional<String> refusal() {
+    return Optional.ofNullable(refusal);
   }
 
   /** How it reaches the disks. */
@@ -334,6 +354,7 @@ final class Host {
         List<DiskPath> disks =
             world.disks().stream()
                 .filter(disk -> !isCutFrom(disk) && world.bitmaps().isKnown(disk))
+                .filter(disk -> onlyDisk == null || disk.equals(onlyDisk))
                 .map(disk -> new DiskPath(disk, this))
                 .toList();
         ClusterArray taken =
@@ -341,7 +362,7 @@ final class Host {
                 "vol",
                 disks,
                 ArrayOptions.DEFAULT
-                    .withRun(runs)
+                    .withRun(runs || onlyDisk != null)
                     .withDiskTimeout(Duration.ofMillis(world.profile().pace().diskTimeoutMillis())),
                 world.profile().coherence(),
                 this::find);
@@ -362,6 +383,9 @@ final class Host {
         world.trace().say("%s has stopped the array", Host.this);
       } catch (IOException e) {
         world.trace().say("%s cannot use the array: %s", Host.this, e.getMessage());
+        if (e instanceof ArrayException) {
+          refusal = e.getMessage();
+        }
         runs =
             world.needsOperator() && e.getMessage().contains("--run starts the array without them");
       } finally {

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static com.google.common.collect.ImmutableList.toImmutableList;
 import static io.mirrorctl.dlm.simulation.Fault.*;
+import static io.mirrorctl.dlm.simulation.Fault.BLACKOUT;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.cluster.Coherence;
@@ -350,7 +351,13 @@ public record Profile(
                   ImmutableList.of(
                       POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
-              .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 5)));
+              .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 5)),
+          // all hosts crash, one returns with a single disk, and ZooKeeper may have been restored
+          MEMBERS
+              .named("stale")
+              .with(ImmutableList.of(BLACKOUT))
+              .with(new Load(Where.TOGETHER, 3, 60_000, 60_000, 10))
+              .copyingAtLeast(1 << 20));
 
   /** All there are: each kind of life also with requests that begin together. */
   public static final ImmutableList<Profile> ALL =

@@ -359,8 +359,12 @@ final class ClusterRig implements AutoCloseable {
     }
 
     void assemble(ArrayOptions options) throws IOException {
+      assemble(options, files);
+    }
+
+    void assemble(ArrayOptions options, List<Path> disks) throws IOException {
       members.clear();
-      for (Path file : files) {
+      for (Path file : disks) {
         var member = open(file);
         member.hook(firstHook);
         member.readHook(firstReadHook);

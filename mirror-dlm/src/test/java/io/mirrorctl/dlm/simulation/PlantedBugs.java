@@ -403,6 +403,7 @@ final class PlantedBugs {
           .addAll(OF_THREADS)
           .addAll(PlantedStartBugs.ALL)
           .addAll(PlantedRedoBugs.ALL)
+          .addAll(PlantedStaleBugs.ALL)
           .addAll(PlantedDiskBugs.ALL)
           .addAll(PlantedChecksumBugs.ALL)
           .addAll(PlantedWayBugs.ALL)

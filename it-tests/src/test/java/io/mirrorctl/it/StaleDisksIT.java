@@ -1,0 +1,78 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The record of in-sync disks beside a node of the last release that does not update it. */
+@Tag("slow")
+@Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class StaleDisksIT {
+  private static final NodeRequest.Stop STOP = new NodeRequest.Stop("m");
+
+  @TempDir Path directory;
+
+  @Test
+  void aDiskThatAnOldNodeFailedIsRefusedUntilThatNodeReAddsIt() throws Exception {
+    List<String> released = ReleasedProgram.of(ReleasedProgram.THIRD).command();
+    // Separate directories keep a node from finding one disk beside the other.
+    Path a = Files.createDirectory(directory.resolve("host1")).resolve("a");
+    Path b = Files.createDirectory(directory.resolve("host2")).resolve("b");
+    MemberFiles.createShared(16 << 20, a, b);
+    String both = MemberFiles.assemble("m", List.of(a, b));
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"));
+        NodeProcess old = start(released, "n1", zookeeper, "--assemble", both);
+        NodeProcess witness = start(Jvm.mirrorctl(), "n2", zookeeper, "--assemble", both);
+        NodeProcess returning = start(Jvm.mirrorctl(), "n3", zookeeper)) {
+      ClusterNodes.awaitExport(old);
+      ClusterNodes.awaitExport(witness);
+      command(old, "fail", "m", a).run();
+      ChecksumArrays.write(old, 0, 'x');
+      ClusterNodes.ask(witness, STOP);
+      ClusterNodes.ask(old, STOP);
+
+      Tool.Output refused = command(returning, "assemble", "m", a, "--run").runToAnyEnd();
+      assertThat(refused.err()).contains(a + " is stale", "continued on " + b);
+      assertThat(refused.status()).isEqualTo(ExitCode.PROTECTED.code());
+
+      command(old, "assemble", "m", a, b).run();
+      command(old, "re-add", "m", a).run();
+      ClusterNodes.awaitInSync(old);
+      ClusterNodes.ask(old, STOP);
+
+      command(returning, "assemble", "m", a, "--run").run();
+      ChecksumArrays.assertHolds(returning, 0, 'x');
+    }
+  }
+
+  private NodeProcess start(
+      List<String> program, String name, EmbeddedZooKeeper zookeeper, String... more)
+      throws IOException {
+    Path home = Files.createDirectory(directory.resolve(name));
+    List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + home));
+    command.addAll(program);
+    command.addAll(List.of("node", "--name", name, "--socket", home + "/sock"));
+    command.addAll(List.of("--nbd", "unix:" + home + "/nbd", "--session-timeout", "20s"));
+    command.addAll(List.of("--cluster", "c", "--zookeeper", zookeeper.connectString()));
+    command.addAll(List.of(more));
+    return NodeProcess.ofCommand(home.resolve("log"), command);
+  }
+
+  private static Tool command(NodeProcess node, Object... arguments) {
+    List<Object> all = new ArrayList<>(List.of(arguments));
+    all.addAll(List.of("--socket", node.ready().socket()));
+    return MemberFiles.mirrorctl(all.toArray());
+  }
+}

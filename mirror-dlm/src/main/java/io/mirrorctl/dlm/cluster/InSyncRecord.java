@@ -1,0 +1,121 @@
+package io.mirrorctl.dlm.cluster;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+
+import com.google.common.base.CharMatcher;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.format.Superblock;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+
+/**
+ * The cluster's record of which disks hold the current data of an array. Nothing is written to a
+ * disk that has failed, so its own superblock cannot show that it is stale.
+ *
+ * <p>The record itself may be out of date: earlier releases and Linux do not update it, and
+ * ZooKeeper may have been restored from a backup. It therefore judges a disk only if the disk's
+ * event count shows that it has not been re-added since. For the same reason, it never proves that
+ * a disk is current.
+ *
+ * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
+ *     at which it was
+ */
+record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
+  static final int MAX_DROPPED = 64;
+
+  /** Names appear only in messages, so long ones are truncated to bound the record's size. */
+  private static final int MAX_NAME_LENGTH = 1024;
+
+  private static final String KIND = "mirrorctl-in-sync";
+  private static final int VERSION = 1;
+
+  /** Returns the first record of an array. */
+  static InSyncRecord of(InSyncMembers members) {
+    return new InSyncRecord(members, ImmutableMap.of());
+  }
+
+  /** Returns the record that replaces this one after a membership change. */
+  InSyncRecord with(InSyncMembers next) {
+    Map<UUID, Long> all = new LinkedHashMap<>(dropped);
+    members.disks().keySet().forEach(device -> all.put(device, members.events()));
+    all.keySet().removeAll(next.disks().keySet());
+    return new InSyncRecord(
+        next,
+        all.entrySet().stream()
+            .skip(Math.max(0, all.size() - MAX_DROPPED))
+            .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue)));
+  }
+
+  /** Whether this record has the same event count and the same members, under any names. */
+  boolean describes(InSyncMembers other) {
+    return members.events() == other.events()
+        && members.disks().keySet().equals(other.disks().keySet());
+  }
+
+  /**
+   * Whether the array has continued without a disk that is in sync according to its superblock.
+   *
+   * @param membersMissing whether the available superblocks list members that are not available
+   */
+  boolean isStale(Superblock disk, boolean membersMissing) {
+    if (members.disks().containsKey(disk.deviceUuid())) {
+      return false;
+    }
+    // The disk is unchanged since it was dropped. After a forced start from an older disk, its
+    // event count can even exceed that of the array.
+    if (disk.events() <= dropped.getOrDefault(disk.deviceUuid(), -1L)) {
+      return true;
+    }
+    // A disk that misses no member was started on its own, or belongs to a re-created array.
+    // An interrupted change does not count, because no write has followed it.
+    long events = disk.isSettled() ? disk.events() : disk.events() - 1;
+    return membersMissing && events <= members.events();
+  }
+
+  String encode() {
+    var text = new Lines.Writer(KIND, VERSION);
+    text.line("events", members.events());
+    members.disks().forEach((device, name) -> text.line("member", device, printable(name)));
+    dropped.forEach((device, events) -> text.line("dropped", device, events));
+    return text.toString();
+  }
+
+  private static String printable(String name) {
+    return CharMatcher.javaIsoControl()
+        .replaceFrom(name.substring(0, Math.min(name.length(), MAX_NAME_LENGTH)), '?');
+  }
+
+  /**
+   * Parses a record. Later releases may append lines with the key {@code extension}. This release
+   * ignores them and omits them when it replaces the record, because it cannot keep them true.
+   *
+   * @throws IllegalArgumentException if the text is damaged or has an unknown version
+   */
+  static InSyncRecord decode(String text) {
+    return Lines.read(text, KIND, VERSION, InSyncRecord::read);
+  }
+
+  private static InSyncRecord read(Lines lines) {
+    long events = lines.number("events", 0, Long.MAX_VALUE);
+    var disks = ImmutableMap.<UUID, String>builder();
+    do {
+      List<String> words = lines.words("member");
+      String name = String.join(" ", words.subList(1, words.size()));
+      disks.put(UUID.fromString(words.getFirst()), printable(name));
+    } while (lines.at("member"));
+    var dropped = ImmutableMap.<UUID, Long>builder();
+    while (lines.at("dropped")) {
+      List<String> words = lines.words("dropped", 2);
+      dropped.put(UUID.fromString(words.get(0)), lines.parsed(words.get(1), 0, Long.MAX_VALUE));
+    }
+    while (lines.at("extension")) {
+      var _ = lines.value("extension");
+    }
+    return new InSyncRecord(
+        new InSyncMembers(events, disks.buildOrThrow()), dropped.buildOrThrow());
+  }
+}

@@ -1,0 +1,109 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.record.PutOutcome;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+import java.util.function.Predicate;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Stores the {@link InSyncRecord} of one array in ZooKeeper, and refuses starts from stale disks.
+ *
+ * <p>Callers either hold the array's token or are handling a message from its holder. Their session
+ * has therefore seen every earlier update of the record.
+ *
+ * <p>Threading: any thread but the loop's. All methods block while ZooKeeper is unreachable, and
+ * fail when the session ends.
+ */
+final class InSyncRegistry {
+  private static final Logger LOG = LoggerFactory.getLogger(InSyncRegistry.class);
+
+  private final SharedRecords records;
+  private final String key;
+
+  InSyncRegistry(Lockspace.Node node, UUID array) {
+    this.records = new SharedRecords(node, "in-sync");
+    this.key = array.toString();
+  }
+
+  /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
+  void refuseStale(Map<String, Superblock> disks, boolean membersMissing) throws IOException {
+    Optional<InSyncRecord> known;
+    try {
+      known = read().map(SharedRecord::text).map(InSyncRecord::decode);
+    } catch (IllegalArgumentException e) {
+      if (!membersMissing) {
+        return;
+      }
+      throw ArrayException.refused(
+          "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
+              .formatted(e.getMessage()));
+    }
+    if (known.isPresent()
+        && disks.values().stream().allMatch(disk -> known.get().isStale(disk, membersMissing))) {
+      throw ArrayException.refused(
+          "%s %s stale: the cluster recorded that the array continued on %s; start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
+              .formatted(
+                  String.join(" and ", disks.keySet()),
+                  disks.size() == 1 ? "is" : "are",
+                  String.join(" and ", known.get().members().disks().values())));
+    }
+  }
+
+  /**
+   * Records the members. The caller holds the token. The event count can decrease, for example
+   * after a forced start.
+   */
+  void record(InSyncMembers members) throws IOException {
+    update(members, known -> known.describes(members));
+  }
+
+  /** Records a change that another node has made, unless it or a later one is already recorded. */
+  void recordIfNewer(InSyncMembers members) throws IOException {
+    update(members, known -> known.members().events() >= members.events());
+  }
+
+  private void update(InSyncMembers members, Predicate<InSyncRecord> isUpToDate)
+      throws IOException {
+    PutOutcome outcome;
+    do {
+      Optional<SharedRecord> stored = read();
+      Optional<InSyncRecord> known = stored.flatMap(this::decodeForUpdate);
+      if (known.filter(isUpToDate).isPresent()) {
+        return;
+      }
+      InSyncRecord next = known.map(old -> old.with(members)).orElse(InSyncRecord.of(members));
+      OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
+      outcome = Await.done(records.put(key, next.encode(), version), "recording the in-sync disks");
+    } while (outcome instanceof PutOutcome.Outdated);
+    if (outcome instanceof PutOutcome.Over) {
+      throw new IOException(
+          "the in-sync disks cannot be recorded, because this node is no longer in the cluster");
+    }
+  }
+
+  /** An unreadable record is replaced, because it would mislead any release that can read it. */
+  private Optional<InSyncRecord> decodeForUpdate(SharedRecord stored) {
+    try {
+      return Optional.of(InSyncRecord.decode(stored.text()));
+    } catch (IllegalArgumentException e) {
+      LOG.warn("replacing the unreadable in-sync record of array {}: {}", key, e.getMessage());
+      return Optional.empty();
+    }
+  }
+
+  private Optional<SharedRecord> read() throws IOException {
+    return Await.done(records.read(key), "reading the record of in-sync disks");
+  }
+}

@@ -1,0 +1,53 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StorePath;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.SequencedMap;
+
+/** A backup of all data in the simulated ZooKeeper. */
+final class StoreBackup {
+  private static final long NO_SESSION = 0;
+
+  private final MemoryServers servers;
+  private final SequencedMap<String, Entry> saved;
+
+  /** Takes the backup now. It omits ephemeral entries, which would expire after a restore. */
+  StoreBackup(MemoryServers servers) {
+    this.servers = servers;
+    this.saved = entriesBelow(StorePath.ROOT);
+    saved.values().removeIf(entry -> entry.session() != NO_SESSION);
+  }
+
+  /** Lists parents before their children. */
+  private SequencedMap<String, Entry> entriesBelow(String parent) {
+    SequencedMap<String, Entry> entries = new LinkedHashMap<>();
+    for (String name : servers.peekChildren(parent)) {
+      String path = (parent.equals(StorePath.ROOT) ? "" : parent) + "/" + name;
+      entries.put(path, servers.peek(path).orElseThrow());
+      entries.putAll(entriesBelow(path));
+    }
+    return entries;
+  }
+
+  /** Replaces all entries and their versions with the saved ones. No node may be running. */
+  void restore() {
+    List<Op> ops = new ArrayList<>();
+    entriesBelow(StorePath.ROOT)
+        .reversed()
+        .forEach((path, entry) -> ops.add(new Op.Delete(path, entry.version())));
+    saved.forEach((path, entry) -> {
+      ops.add(new Op.Create(path, entry.data(), Op.Life.PERSISTENT));
+      for (int version = 0; version < entry.version(); version++) {
+        ops.add(new Op.Put(path, entry.data(), version));
+      }
+    });
+    CommitResult result = servers.commit(NO_SESSION, ops);
+    Invariant.check(result instanceof CommitResult.Committed, "the restore failed: %s", result);
+  }
+}

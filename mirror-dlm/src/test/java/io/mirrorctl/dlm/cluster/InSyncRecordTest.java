@@ -1,0 +1,85 @@
+package io.mirrorctl.dlm.cluster;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+class InSyncRecordTest {
+  private static final String TEXT =
+      """
+      mirrorctl-in-sync 1
+      events 20
+      member 00000000-0000-0000-0000-000000000002 /srv/disk b
+      dropped 00000000-0000-0000-0000-000000000001 10
+      """;
+
+  private static InSyncMembers only(int device, String name, long events) {
+    return new InSyncMembers(events, ImmutableMap.of(new UUID(0, device), name));
+  }
+
+  @Test
+  void theLayoutIsStable() {
+    InSyncRecord record = InSyncRecord.of(only(1, "a", 10)).with(only(2, "/srv/disk b", 20));
+
+    assertThat(record.encode()).isEqualTo(TEXT);
+    assertThat(InSyncRecord.decode(TEXT)).isEqualTo(record);
+  }
+
+  @Test
+  void extensionsAreIgnoredAndNotCopied() {
+    assertThat(InSyncRecord.decode(TEXT + "extension complete yes\n").encode()).isEqualTo(TEXT);
+  }
+
+  @Test
+  void aLineBreakInANameDoesNotDamageTheRecord() {
+    String text = InSyncRecord.of(only(1, "a\nb", 1)).encode();
+
+    assertThat(InSyncRecord.decode(text).members()).isEqualTo(only(1, "a?b", 1));
+  }
+
+  @Test
+  void onlyTheMostRecentlyDroppedDisksAreKept() {
+    InSyncRecord record = InSyncRecord.of(only(0, "disk", 0));
+    for (int device = 1; device <= 100; device++) {
+      record = record.with(only(device, "disk", device));
+    }
+
+    assertThat(record.dropped()).hasSize(InSyncRecord.MAX_DROPPED).containsKey(new UUID(0, 99));
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @CsvSource({
+    "a member, 2, 20, false, true, false",
+    "a member after a crash before its superblock was written, 2, 19, false, true, false",
+    "a failed disk, 1, 10, false, true, true",
+    "a disk that a forced start abandoned, 1, 10, false, false, true",
+    "a failed disk that received the last superblock, 1, 20, false, true, true",
+    "a disk with an interrupted change, 1, 21, true, true, true",
+    "a disk that failed before there was a record, 3, 5, false, true, true",
+    "a disk that Linux re-added, 1, 21, false, true, false",
+    "a disk that Linux started alone, 1, 11, false, false, false",
+    "an array that was re-created with the same UUID, 3, 0, false, false, false"
+  })
+  void judges(
+      String what, int device, long events, boolean interrupted, boolean missing, boolean stale) {
+    Superblock disk =
+        Superblock.builder()
+            .with(Feature.CLUSTERED)
+            .raidDisks(2)
+            .devRoles(ImmutableIntArray.of(0, 1))
+            .deviceUuid(new UUID(0, device))
+            .events(events)
+            .recoveryOffset(interrupted ? 0b10 : 0)
+            .build();
+
+    assertThat(InSyncRecord.decode(TEXT).isStale(disk, missing)).as(what).isEqualTo(stale);
+  }
+}

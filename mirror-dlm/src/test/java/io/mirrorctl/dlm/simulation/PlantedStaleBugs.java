@@ -1,0 +1,32 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+
+/** Bugs in the cluster's record of in-sync disks. */
+final class PlantedStaleBugs {
+  private PlantedStaleBugs() {}
+
+  static final List<PlantedBug> ALL =
+      List.of(
+          bug(
+              "stale-start",
+              "a node starts an array without checking the in-sync record",
+              "dlm/cluster/ArrayPort",
+              "registry.refuseStale(disks, membersMissing);",
+              ""),
+          bug(
+              "stale-record",
+              "the in-sync record is created but never updated",
+              "dlm/cluster/InSyncRegistry",
+              "if (known.filter(isUpToDate).isPresent()) {",
+              "if (known.isPresent()) {"),
+          bug(
+              "stale-backup",
+              "a record from a backup blocks a disk that was re-added later",
+              "dlm/cluster/InSyncRecord",
+              "return membersMissing && events <= members.events();",
+              "return membersMissing;"));
+}
