@@ -27,8 +27,8 @@ final class Misuse {
           "events", "monitor");
 
   /** Commands that mdadm writes as an option after the array, as in {@code vol --fail DISK}. */
-  private static final ImmutableSet<String> MDADM_MEMBER_OPTIONS =
-      ImmutableSet.of("--add", "--re-add", "--fail", "--remove");
+  private static final ImmutableSet<String> MEMBER_COMMANDS =
+      ImmutableSet.of("add", "re-add", "fail", "remove");
 
   private Misuse() {}
 
@@ -95,8 +95,9 @@ final class Misuse {
       return Guess.of(typed, e.isUnknownOption() ? options : at.getSubcommands().keySet());
     }
     List<String> words = e.getUnmatched();
-    if (!e.isUnknownOption() && words.size() > 1 && MDADM_MEMBER_OPTIONS.contains(words.get(1))) {
-      return Optional.of("mirrorctl %s NAME DISK".formatted(words.get(1).substring(2)));
+    String second = words.size() > 1 ? words.get(1).replaceFirst("^--", "") : "";
+    if (!e.isUnknownOption() && MEMBER_COMMANDS.contains(second)) {
+      return Optional.of("mirrorctl %s NAME DISK".formatted(second));
     }
     Set<String> commands = CommandGroup.names();
     String word = typed.replaceFirst("^--", "");
