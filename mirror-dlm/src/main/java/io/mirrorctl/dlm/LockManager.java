@@ -373,7 +373,8 @@ public final class LockManager implements AutoCloseable {
     try {
       return Await.within(future, PATIENCE, what);
     } catch (TimeoutException e) {
-      throw new IOException("%s was not done within %d s".formatted(what, PATIENCE.toSeconds()), e);
+      throw new IOException(
+          "%s did not complete within %d s".formatted(what, PATIENCE.toSeconds()), e);
     }
   }
 }

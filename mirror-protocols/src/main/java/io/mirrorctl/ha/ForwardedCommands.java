@@ -174,7 +174,8 @@ final class ForwardedCommands {
   }
 
   private static DeviceException notAsked(LinkAnswer why) {
-    return new DeviceException(IoFailure.BUSY, "the master cannot be asked now: " + why);
+    return new DeviceException(
+        IoFailure.BUSY, "cannot forward the request to the master now: " + why);
   }
 
   // ---- sessions
@@ -220,7 +221,7 @@ final class ForwardedCommands {
   void ended(long id, ByteBuffer message) throws ProtocolViolation {
     Waiting one = waiting.get(id);
     if (one == null) {
-      throw new ProtocolViolation("the end of a command that was not sent");
+      throw new ProtocolViolation("received a completion for a command that was not sent");
     }
     one.take(GuestResult.read(message), LinkSession.dataBehind(message));
     one.end();

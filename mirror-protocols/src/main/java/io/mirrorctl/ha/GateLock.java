@@ -229,7 +229,7 @@ final class GateLock {
     return switch (outcome) {
       case LockOutcome.Granted(Grant grant) -> grant;
       case LockOutcome.Cancelled _ -> throw new IOException("this node has left the LUN");
-      case LockOutcome.Left _ -> throw new IOException("this node serves no LUNs any more");
+      case LockOutcome.Left _ -> throw new IOException("this node no longer serves LUNs");
       case LockOutcome.Halted(String reason) -> throw new IOException(reason);
       default -> {
         Invariant.check(false, "%s: %s", gate.resource(), outcome);

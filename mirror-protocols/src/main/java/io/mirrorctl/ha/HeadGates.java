@@ -67,7 +67,7 @@ public final class HeadGates implements Closeable {
   public static HeadGates join(
       Lockspace.Node node, Membership membership, Map<String, String> parameters)
       throws IOException {
-    String what = "meeting the nodes that serve iSCSI";
+    String what = "joining the nodes that serve iSCSI";
     JoinOutcome outcome =
         Await.done(
             Lockspace.join(
@@ -87,7 +87,8 @@ public final class HeadGates implements Closeable {
       }
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
           throw new IOException(
-              "%s: %s is \"%s\" on this node and \"%s\" on those; give all the same"
+              ("%s: %s is \"%s\" on this node and \"%s\" on the others; use the same"
+                      + " value on all nodes")
                   .formatted(what, parameter, ours, theirs));
       case JoinOutcome.Full(int members, int _) ->
           throw new IOException("%s: there are %d already".formatted(what, members));
@@ -212,7 +213,8 @@ public final class HeadGates implements Closeable {
   void restore(UUID array, Restorer restorer) {
     try {
       if (restorer.restore()) {
-        LOG.log(Level.WARNING, "the record of array {0} was removed, and is written again", array);
+        LOG.log(
+            Level.WARNING, "the LUN record of array {0} was deleted and has been restored", array);
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // this node is out

@@ -129,11 +129,11 @@ final class KeptRecord implements LunStore {
   }
 
   private IOException changedByStranger() {
-    return new IOException("%s was changed by a node that is no head".formatted(this));
+    return new IOException("%s was changed by a node that is not a head".formatted(this));
   }
 
   @Override
   public String toString() {
-    return "what is reserved of array " + array;
+    return "the LUN record of array " + array;
   }
 }

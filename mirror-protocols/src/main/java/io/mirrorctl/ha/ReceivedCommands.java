@@ -107,13 +107,13 @@ final class ReceivedCommands {
 
   private void welcome(long id, GuestSession who) throws ProtocolViolation {
     if (guests.size() >= MOST_SESSIONS) {
-      throw new ProtocolViolation("more sessions than a head has");
+      throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
     if (target.isPresent()) { // else its commands are refused
       Guest guest = target.get().welcome(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
-        throw new ProtocolViolation("a session that comes twice");
+        throw new ProtocolViolation("the other head announced a session twice");
       }
     }
   }
@@ -343,7 +343,7 @@ final class ReceivedCommands {
       try {
         step.run();
       } catch (RuntimeException | Error e) {
-        LOG.log(Level.ERROR, link + ": a command for the other head", e);
+        LOG.log(Level.ERROR, link + ": a command forwarded by the other head failed", e);
         end(failed());
       }
     }

@@ -107,7 +107,8 @@ public final class SharedGate implements LunGate {
     } else {
       String why =
           copy.isLost() ? LunState.LOST + "; see mirrorctl ha status" : "another node keeps it";
-      LOG.log(Level.WARNING, "array {0} is no LUN here yet: {1}", array, why);
+      LOG.log(
+          Level.WARNING, "array {0} is not available as a LUN on this node yet: {1}", array, why);
       env.ioWhenPossible(this::beginLate);
     }
   }
@@ -137,7 +138,7 @@ public final class SharedGate implements LunGate {
       }
       return true;
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "array {0} is tried again: {1}", array, e.getMessage());
+      LOG.log(Level.DEBUG, "array {0} will be retried: {1}", array, e.getMessage());
       rest();
       return false;
     } finally {
@@ -201,7 +202,7 @@ public final class SharedGate implements LunGate {
     try {
       if (copy.isLost()) {
         if (lock.isShared()) {
-          throw new IOException("another node may know its record, and writes it again soon");
+          throw new IOException("another node may have a copy of its record and restore it soon");
         }
         kept.restore(copy.record());
       }
@@ -320,7 +321,7 @@ public final class SharedGate implements LunGate {
     copy.forget();
     LOG.log(
         Level.WARNING,
-        "array {0} is no LUN here now: {1}; see mirrorctl ha status",
+        "array {0} is currently unavailable as a LUN on this node: {1}; see mirrorctl ha status",
         array,
         LunState.LOST);
     try {
@@ -363,7 +364,10 @@ public final class SharedGate implements LunGate {
     if (!copy.isOver()) {
       copy.end();
       LOG.log(
-          Level.WARNING, "array {0} is no LUN of this node any more: {1}", array, why.getMessage());
+          Level.WARNING,
+          "array {0} is no longer available as a LUN on this node: {1}",
+          array,
+          why.getMessage());
       env.ioWhenPossible(this::leave);
     }
   }

@@ -89,7 +89,7 @@ final class Authentication {
       }
       state = State.DONE;
     } else if (theirIdentifier != null || theirChallenge != null) {
-      throw failed("a challenge before a response");
+      throw failed("the initiator sent a challenge before its response");
     }
   }
 
@@ -113,7 +113,8 @@ final class Authentication {
     expect(State.CHAP);
     algorithm =
         ChapAlgorithm.strongest(algorithms)
-            .orElseThrow(() -> failed("no algorithm of CHAP that both know"));
+            .orElseThrow(
+                () -> failed("the initiator and the target have no algorithm for CHAP in common"));
     identifier = random.nextInt(256);
     challenge = new byte[CHALLENGE_BYTES];
     random.nextBytes(challenge);

@@ -39,7 +39,7 @@ final class CommandWindow {
     }
     if (number != next) {
       throw new ProtocolViolation(
-          "command %d where %d should come".formatted(number, Integer.toUnsignedLong(next)));
+          "received command %d, expected %d".formatted(number, Integer.toUnsignedLong(next)));
     }
     goOn(next + 1);
     return true;

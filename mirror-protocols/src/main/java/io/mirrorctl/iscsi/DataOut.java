@@ -74,7 +74,7 @@ final class DataOut {
     number++;
     at += pdu.length();
     if (at > end || (pdu.has(Pdu.FINAL) && tag != Pdu.NO_TAG && at < end)) {
-      throw new ProtocolViolation("a sequence of another length than was asked for");
+      throw new ProtocolViolation("a data sequence does not have the requested length");
     }
     return true;
   }

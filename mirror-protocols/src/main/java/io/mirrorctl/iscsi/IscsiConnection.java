@@ -117,7 +117,9 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   /** Ends a login that takes long, as another one from the same address begins. */
   void giveWay() {
     LOG.log(
-        Level.INFO, "iscsi {0}: closed in its login, as others from there want to log in", peer);
+        Level.INFO,
+        "iscsi {0}: closed during login to make room for other logins from the same address",
+        peer);
     line.abort();
     try {
       boolean _ = awaitOver(GIVING_WAY_NANOS);
@@ -197,10 +199,10 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
       if (late) {
         LOG.log(Level.WARNING, "iscsi {0}: closed, the login took too long", peer);
       } else {
-        LOG.log(Level.DEBUG, "iscsi {0}: connection lost in the login: {1}", peer, e.toString());
+        LOG.log(Level.DEBUG, "iscsi {0}: connection lost during login: {1}", peer, e.toString());
       }
     } catch (InterruptedException e) {
-      LOG.log(Level.DEBUG, "iscsi {0}: interrupted in the login", peer);
+      LOG.log(Level.DEBUG, "iscsi {0}: interrupted during login", peer);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, "iscsi " + peer, e);
     }
@@ -235,7 +237,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
         if (begun == null) {
           throw e;
         }
-        begun.cut("connection lost in the login", Level.DEBUG);
+        begun.cut("connection lost during login", Level.DEBUG);
       }
       if (begun != null) {
         return begun;

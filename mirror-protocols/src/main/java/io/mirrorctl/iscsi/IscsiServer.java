@@ -90,7 +90,7 @@ public final class IscsiServer implements Closeable {
       same.getFirst().giveWay();
     }
     if (!server.logins().tryTake()) {
-      LOG.log(Level.WARNING, "iscsi {0}: closed, too many others log in", peer);
+      LOG.log(Level.WARNING, "iscsi {0}: closed, too many logins are in progress", peer);
       socket.close();
       return;
     }

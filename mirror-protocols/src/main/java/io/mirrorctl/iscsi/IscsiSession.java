@@ -535,11 +535,12 @@ final class IscsiSession
               .formatted(ConnectionLease.SILENCE.toSeconds()),
           Level.WARNING);
     } else if (discovering != null && discovering.isOver(now)) {
-      exchange.cut("closed, it was for discovery and did not end by itself", Level.INFO);
+      exchange.cut("closed, the discovery session timed out", Level.INFO);
     } else if (now - looked > LOOK_NANOS) {
       looked = now;
       if (tasks.all().stream().anyMatch(task -> task.isOverdue(now))) {
-        exchange.cut("closed, the initiator does not send the data of a write", Level.WARNING);
+        exchange.cut(
+            "closed, the initiator did not send the data of a write in time", Level.WARNING);
       } else if (!lease.isValid() && tasks.all().stream().anyMatch(IscsiTask::fetches)) {
         lease.want(); // others may wait for that write
       }

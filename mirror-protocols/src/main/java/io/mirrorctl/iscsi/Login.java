@@ -96,7 +96,8 @@ final class Login {
           take(keys.get(), request);
         }
       } else if (request.text().hasRemaining() || request.continues()) {
-        throw new LoginRefusal(INITIATOR_ERROR, "text before ours has ended");
+        throw new LoginRefusal(
+            INITIATOR_ERROR, "the initiator sent text before the response was complete");
       }
       return respond(request);
     } catch (TextInput.Malformed e) {
@@ -142,7 +143,7 @@ final class Login {
     boolean ahead = next == FULL_FEATURE || (next == OPERATIONAL && stage == SECURITY);
     if (request.transit() && (request.continues() || !ahead)) {
       throw new LoginRefusal(
-          INITIATOR_ERROR, "from stage %d to %d cannot be".formatted(stage, next));
+          INITIATOR_ERROR, "invalid transition from stage %d to %d".formatted(stage, next));
     }
   }
 

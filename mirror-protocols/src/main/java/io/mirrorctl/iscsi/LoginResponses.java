@@ -36,7 +36,8 @@ final class LoginResponses {
   /** Takes the request whose header was read. */
   LoginRequest request(PduReader pdu) throws IOException {
     if (pdu.opcode() != Pdu.LOGIN) {
-      throw new ProtocolViolation("0x%02x where a login should begin".formatted(pdu.opcode()));
+      throw new ProtocolViolation(
+          "expected a login request, received opcode 0x%02x".formatted(pdu.opcode()));
     }
     tag = pdu.u32(Pdu.TASK_TAG);
     isid = pdu.u64(Pdu.LUN) >>> 16;

@@ -207,7 +207,7 @@ final class MessageReader {
     int length = pdu.length();
     boolean follows = task.has(Pdu.WRITES) && !task.has(Pdu.FINAL) && !agreed.initialR2t();
     if (length > (agreed.immediateData() ? agreed.firstBurst() : 0)) {
-      throw new ProtocolViolation("more data with a command than was agreed on");
+      throw new ProtocolViolation("a command has more immediate data than was negotiated");
     }
     if (length > 0 || follows) {
       makeRoomAtOnce(task, follows ? agreed.firstBurst() : length);
@@ -263,7 +263,7 @@ final class MessageReader {
     }
     DataOut data = task.dataOut();
     if (data == null || (task.isComplete() && task.moved() == 0)) {
-      throw new ProtocolViolation("data for a command that wants none");
+      throw new ProtocolViolation("received data for a command that expects none");
     }
     if (data.check(pdu)) {
       takeData(task);

@@ -115,7 +115,7 @@ final class PduReader {
       input.require(Digest.BYTES);
       int right = digest.add(header).add(ByteBuffer.wrap(extra)).end();
       if (input.bytes().getInt() != right) {
-        throw new ProtocolViolation("a header whose digest is wrong");
+        throw new ProtocolViolation("the header digest is wrong");
       }
     }
     if (length > longest) {

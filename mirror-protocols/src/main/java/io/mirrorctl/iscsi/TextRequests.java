@@ -75,7 +75,7 @@ final class TextRequests {
         take(pair.getKey(), pair.getValue());
       }
     } else if (text.hasRemaining() || continues) {
-      throw new TextInput.Malformed("text before ours has ended");
+      throw new TextInput.Malformed("the initiator sent text before the response was complete");
     }
     ByteBuffer next = output.next(segmentToInitiator);
     boolean more = !output.isEmpty();

@@ -147,7 +147,7 @@ public record NbdUri(
     private boolean multiConn(Map<String, String> parameters) {
       String value = parameters.get(MULTI_CONN);
       if (value != null && !value.equals("1")) {
-        throw refused(MULTI_CONN + " is 1, or left out");
+        throw refused(MULTI_CONN + " must be 1 or be left out");
       }
       return value != null;
     }

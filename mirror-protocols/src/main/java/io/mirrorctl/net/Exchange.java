@@ -507,7 +507,7 @@ public final class Exchange<Q, R>
     if (protocol.isStalled(now)) {
       cut("closed, client stopped in the middle of a request", Level.WARNING);
     } else if (leaving.isOver(now)) {
-      cut("closed, client does not take its replies", Level.WARNING);
+      cut("closed, client is not reading its replies", Level.WARNING);
     } else {
       pool.callIfStuck();
     }

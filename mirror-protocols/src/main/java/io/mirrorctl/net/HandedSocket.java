@@ -41,7 +41,9 @@ public final class HandedSocket {
     String count = environment.getOrDefault("LISTEN_FDS", "0");
     if (!count.equals("1")) {
       LOG.log(
-          Level.WARNING, "{0} sockets were handed over, and none is used: it can be one", count);
+          Level.WARNING,
+          "ignoring the {0} inherited sockets: socket activation supports exactly one",
+          count);
     }
     return count.equals("1");
   }
@@ -52,9 +54,10 @@ public final class HandedSocket {
       if (System.inheritedChannel() instanceof ServerSocketChannel socket) {
         return Optional.of(socket);
       }
-      LOG.log(Level.WARNING, "what was handed over is no socket that listens, and is not used");
+      LOG.log(
+          Level.WARNING, "the inherited descriptor is not a listening socket, so it is not used");
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "the socket that was handed over cannot be used: {0}", e.toString());
+      LOG.log(Level.WARNING, "the inherited socket cannot be used: {0}", e.toString());
     }
     return Optional.empty();
   }

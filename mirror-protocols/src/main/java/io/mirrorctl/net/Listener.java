@@ -140,7 +140,7 @@ public final class Listener implements Closeable {
       return false;
     }
     if (!file.isOther()) {
-      throw new IOException("there is something there that is not a socket");
+      throw new IOException("the path exists but is not a socket");
     }
     try {
       SocketChannel.open(UnixDomainSocketAddress.of(path)).close();
@@ -180,7 +180,7 @@ public final class Listener implements Closeable {
         } else {
           LOG.log(
               Level.WARNING,
-              "{0} {1}: closed, --allow does not name this address",
+              "{0} {1}: closed, --allow does not include this address",
               protocol,
               peer(accepted));
           accepted.close();

@@ -295,7 +295,8 @@ public final class SharedReader
         ends = ends && (reading != null || batch.submitAndTellSome(SOON_NANOS));
       }
     } catch (IOException | RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "connections are read by threads of their own from now on", e);
+      LOG.log(
+          Level.ERROR, "the shared reader failed; each connection will now use its own thread", e);
       close();
     }
     if (reading != null) {

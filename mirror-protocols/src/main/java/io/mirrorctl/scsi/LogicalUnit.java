@@ -275,7 +275,7 @@ public final class LogicalUnit {
               new LunRecord.Change(LunRecord.Cause.RESET, Optional.of(by.session())),
               LogicalUnit::afterReset);
     } catch (Refusal e) {
-      throw new TimeoutException("commands have not come back from the device");
+      throw new TimeoutException("the device has not completed its outstanding commands");
     }
   }
 

@@ -36,8 +36,8 @@ public class LunState implements Closeable {
 
   private static final String NOT_LEFT =
       "another node does not let go of it, as a disk does not answer there, or its death is not sure";
-  private static final String OTHER_CHANGE = "another change of it has not ended";
-  private static final String OVER = "this node serves it no more";
+  private static final String OTHER_CHANGE = "another change to it is still in progress";
+  private static final String OVER = "this node no longer serves it";
 
   private final RecordCopy copy;
   private final CommandGate commands;
@@ -234,7 +234,7 @@ public class LunState implements Closeable {
             commands.rest();
           }
         } else {
-          obstacle = "what a dead node had in use is not taken over yet";
+          obstacle = "the takeover from a dead node is not complete yet";
         }
         if (!isSettledBy(deadline)) {
           break;
@@ -296,7 +296,7 @@ public class LunState implements Closeable {
         var _ = change(why, to);
         return;
       } catch (Refusal e) {
-        LOG.log(Level.DEBUG, "{0} is tried again: {1}", why, e.getMessage());
+        LOG.log(Level.DEBUG, "{0} will be retried: {1}", why, e.getMessage());
       } catch (InterruptedException e) {
         return; // the process ends
       }

@@ -84,7 +84,9 @@ public final class OpenGate implements LunGate {
   @Override
   public Refusal failed(IOException why) {
     LOG.log(
-        Level.ERROR, "a change of a LUN was refused, as it cannot be kept: {0}", why.toString());
+        Level.ERROR,
+        "a change to a LUN was refused because it could not be stored: {0}",
+        why.toString());
     return new CheckCondition(Sense.INTERNAL_FAILURE);
   }
 

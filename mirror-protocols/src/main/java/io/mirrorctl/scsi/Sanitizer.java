@@ -166,7 +166,7 @@ final class Sanitizer {
                       record.sanitizing().equals(Optional.of(before)) ? record.with(next) : record);
       return true;
     } catch (Refusal e) {
-      LOG.log(Level.WARNING, "{0}: how far SANITIZE is cannot be kept now: {1}", unit, e);
+      LOG.log(Level.WARNING, "{0}: cannot record the progress of SANITIZE: {1}", unit, e);
       return false;
     } catch (InterruptedException e) {
       return false;

@@ -140,7 +140,7 @@ final class TargetNexus implements Nexus {
       }
     }
     if (failure != null) {
-      LOG.log(Level.ERROR, this + ": not all that was held may be free", failure);
+      LOG.log(Level.ERROR, this + ": some resources may not have been released", failure);
       all.add(CompletableFuture.failedFuture(failure));
     }
     return CompletableFuture.allOf(all.toArray(CompletableFuture[]::new));

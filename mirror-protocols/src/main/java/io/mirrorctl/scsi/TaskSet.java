@@ -85,7 +85,7 @@ final class TaskSet {
       long left = PATIENCE;
       while (!condition.getAsBoolean()) {
         if (left <= 0) {
-          throw new TimeoutException("a command has not come back from its device");
+          throw new TimeoutException("the device has not completed a command");
         }
         left = progress.awaitNanos(left);
       }

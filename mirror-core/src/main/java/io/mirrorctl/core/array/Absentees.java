@@ -59,11 +59,13 @@ record Absentees(List<Placed> placed, Superblock freshest, ImmutableSortedSet<In
     if (doubtful.isPresent()
         && !(options.run() && (options.force() || options.readOnly()))) { // a look harms nothing
       throw ArrayException.refused(
-          "%s was being replaced by another disk (%s), which is not at hand, and may have its place and newer data by now; start the array with that disk%s"
+          ("%s was being replaced by another disk (%s), which is not available and may"
+                  + " have taken over its role and received newer data; start the array with that"
+                  + " disk%s")
               .formatted(
                   doubtful.get().candidate().disk(),
                   described(),
-                  options.run() ? ", or with --run --force if it is lost for good" : ""));
+                  options.run() ? ", or with --run --force if it is lost permanently" : ""));
     }
     if (options.run()) {
       return List.of(Notices.WITHOUT + described());
@@ -72,7 +74,7 @@ record Absentees(List<Placed> placed, Superblock freshest, ImmutableSortedSet<In
         replaced.isEmpty()
             ? "%d of %d members are missing or stale (%s); --run starts the array without them, if no other node has it in use, and what only they hold is lost when they come back%s"
                 .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
-            : "%s; start the array with the disk that took the place, which is not at hand"
+            : "%s; start the array with the replacement disk, which is currently missing"
                 .formatted(String.join("; ", replaced)));
   }
 

@@ -148,7 +148,7 @@ final class AlignedRequests {
     data.checkRequest(offset, length);
     if (options.contains(WriteOption.FAST_ONLY)
         && !data.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
-      throw new DeviceException(IoFailure.NOT_SUPPORTED, "a member has no fast zeroes");
+      throw new DeviceException(IoFailure.NOT_SUPPORTED, "a member does not support fast zeroing");
     }
     Set<WriteOption> each = new HashSet<>(options);
     each.remove(WriteOption.FAST_ONLY);

@@ -59,7 +59,9 @@ public final class ArrayRedo {
   void checkNone() throws ArrayException {
     if (area.isPresent()) {
       throw ArrayException.failed(
-          "the end of the array is taken for the atomic writes of a LUN; mirrorctl target unmap IQN LUN gives it back; if it is no LUN by now, map it again before: mirrorctl target map IQN ARRAY");
+          "the end of the array is reserved for the atomic writes of a LUN; release it"
+              + " with mirrorctl target unmap IQN LUN; if the array is no longer a LUN, first"
+              + " map it again with mirrorctl target map IQN ARRAY");
     }
   }
 
@@ -131,7 +133,11 @@ public final class ArrayRedo {
       try {
         fillWithZeroes(area.orElseThrow());
       } catch (IOException e) {
-        LOG.log(Level.INFO, "{0}: old atomic writes stay: {1}", parts.name(), e.getMessage());
+        LOG.log(
+            Level.INFO,
+            "{0}: cannot erase the records of old atomic writes: {1}",
+            parts.name(),
+            e.getMessage());
       }
     }
   }
@@ -164,8 +170,8 @@ public final class ArrayRedo {
     }
     if (!cluster.ordersRequests()) {
       throw ArrayException.failed(
-          "several nodes can use the array, and it does not order their writes; stop it on all"
-              + " nodes, and assemble it with --coherent");
+          "several nodes can use the array, and their writes are not serialized; stop"
+              + " it on all nodes, and assemble it with --coherent");
     }
     int places = placesNeeded();
     long bytes = data.wholeBytes();

@@ -70,7 +70,7 @@ final class AtomicWrites {
     if (span > area.mostBytes()) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s: an atomic write of %d bytes; at most %d are served"
+          "%s: an atomic write of %d bytes is too large; at most %d are supported"
               .formatted(parts.name(), length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
@@ -151,7 +151,7 @@ final class AtomicWrites {
         takeBack(start, old.slice(0, half));
         takeBack(start + half, old.slice(half, old.limit() - half));
       } else if (!isThere(start, old)) {
-        halt("an atomic write could neither be finished nor taken back", e);
+        halt("an atomic write could be neither completed nor rolled back", e);
       }
     }
   }
@@ -173,17 +173,17 @@ final class AtomicWrites {
       uninterruptibly(place::clear);
     } catch (IOException e) {
       if (parts.isShared()) {
-        halt("an atomic write has ended, and no disk takes note of that", e);
+        halt("the end of an atomic write could not be recorded on any disk", e);
       }
       LOG.log(
           Level.WARNING,
-          "{0}: no atomic writes until its LUN is unmapped and mapped again: {1}",
+          "{0}: atomic writes are disabled until its LUN is unmapped and mapped again: {1}",
           parts.name(),
           e.getMessage());
       try {
         uninterruptibly(() -> redo.keep(false));
       } catch (IOException also) {
-        halt("an atomic write has ended, and no disk takes note of that", also);
+        halt("the end of an atomic write could not be recorded on any disk", also);
       }
     }
   }

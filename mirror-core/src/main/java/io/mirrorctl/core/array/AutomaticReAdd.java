@@ -81,7 +81,7 @@ final class AutomaticReAdd {
   private void giveUp(IOException why) {
     LOG.log(
         Level.WARNING,
-        "{0} answers again, but was not re-added: {1}; use mirrorctl re-add",
+        "{0} is responding again, but was not re-added: {1}; use mirrorctl re-add",
         member,
         why.getMessage());
   }

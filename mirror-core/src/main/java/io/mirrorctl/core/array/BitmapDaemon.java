@@ -46,7 +46,10 @@ final class BitmapDaemon implements AutoCloseable {
         storeChecksums();
       }
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "clearing bits failed, they stay set: {0}", e.getMessage());
+      LOG.log(
+          Level.WARNING,
+          "cannot clear bits in the write-intent bitmap, so they remain set: {0}",
+          e.getMessage());
     } finally {
       sweeping.unlock();
     }
@@ -56,7 +59,7 @@ final class BitmapDaemon implements AutoCloseable {
     try {
       checksums.run();
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "storing checksums failed, and is tried again: {0}", e.getMessage());
+      LOG.log(Level.WARNING, "storing checksums failed and will be retried: {0}", e.getMessage());
     }
   }
 

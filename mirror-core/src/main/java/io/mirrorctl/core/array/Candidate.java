@@ -42,7 +42,8 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
               "%s: not a member of an array: %s".formatted(device.name(), absent.reason()));
       case SuperblockRead.Corrupt corrupt ->
           throw ArrayException.failed(
-              "%s: superblock is corrupt: %s is %s, expected %s; leave the disk out (--run starts a degraded array), later add it again"
+              ("%s: superblock is corrupt: %s is %s, expected %s; omit the disk (--run"
+                      + " starts a degraded array) and add it again later")
                   .formatted(device.name(), corrupt.field(), corrupt.found(), corrupt.expected()));
       case SuperblockRead.Unsupported unsupported ->
           throw ArrayException.failed(
@@ -69,12 +70,14 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
   /** Refuses the disk because of what somebody else may have put there. */
   private ArrayException taken(String what) {
     return ArrayException.refused(
-        "%s has %s, which may be younger than its md superblock; leave it out, or, if the array is what counts, --force takes it, and erases that%s"
+        ("%s has %s, which may be newer than its md superblock; omit the disk, or use"
+                + " --force to erase that and keep the disk as a member%s")
             .formatted(
                 disk(),
                 what,
                 metadata.bitmapKind() == BitmapKind.CLUSTERED
-                    ? "; it also takes the array from other nodes that seem to have it"
+                    ? "; --force also takes the array from other nodes that appear to"
+                        + " be using it"
                     : ""));
   }
 

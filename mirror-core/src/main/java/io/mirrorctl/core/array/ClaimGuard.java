@@ -42,7 +42,8 @@ public final class ClaimGuard {
       int living = sights.indexOf(ClaimWatch.Sight.LIVING);
       if (living >= 0) {
         throw ArrayException.refused(
-            "%s is in use by %s, which says so on the disk as we look; stop the array there first"
+            ("%s is in use by %s, which is still renewing its claim on the disk; stop"
+                    + " the array there first")
                 .formatted(disk.name(), ClaimWatch.who(reads.get(living))));
       }
       unknown = sights.contains(ClaimWatch.Sight.UNKNOWN);

@@ -145,7 +145,7 @@ final class ClaimWatch {
       env.sleep(LOOK_AGAIN);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while it was watched whether " + whether);
+      throw new InterruptedIOException("interrupted while checking whether " + whether);
     }
   }
 

@@ -32,7 +32,9 @@ final class DiskProof {
       return Candidate.of(device, metadata);
     }
     throw ArrayException.refused(
-        "%s is not the disk that it was: it has %s; if disks have changed places, bring the right one back, else remove it from the array, and add it if what it has is not wanted"
+        ("%s is not the disk that it was: it has %s; if disks have changed places,"
+                + " reconnect the correct one; otherwise remove it from the array, and add it"
+                + " again only if its contents are not needed")
             .formatted(member.disk(), contents(device, read, set)));
   }
 

@@ -180,7 +180,7 @@ abstract class DiskRequest extends HangDetector.Sent implements Runnable {
       over.run();
     } else {
       release();
-      LOG.log(Level.DEBUG, "{0}: a request that nobody waits for any more has returned", disk);
+      LOG.log(Level.DEBUG, "{0}: an abandoned request has completed", disk);
     }
   }
 

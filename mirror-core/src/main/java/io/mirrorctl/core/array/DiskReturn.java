@@ -71,7 +71,7 @@ final class DiskReturn {
                 : members.current().inSync().stream().map(Leg::member).toList());
     if (owner.isPresent()) {
       throw ArrayException.refused(
-          "%s has %s, which may be younger than its md superblock; %sadd --force overwrites it"
+          "%s has %s, which may be newer than its md superblock; %sadd --force overwrites it"
               .formatted(
                   candidate.disk(), owner.get(), attached == null ? "" : "remove the disk, then "));
     }

@@ -101,7 +101,7 @@ final class ExpectedDisks {
     }
     if (other.isPresent()) {
       throw ArrayException.failed(
-          "another disk has come to %s since it was opened: it has %s"
+          "another disk has appeared at %s since it was opened: it has %s"
               .formatted(member, other.get().contents()));
     }
   }
@@ -233,7 +233,11 @@ final class ExpectedDisks {
       String contents = other.get().contents();
       if (before == null || !before.contents.equals(contents)) {
         found = new Found(name, contents, before == null ? ticker.read() : before.since);
-        LOG.log(Level.WARNING, "{0} is not used: another disk answers, with {1}", name, contents);
+        LOG.log(
+            Level.WARNING,
+            "{0} is not used: another disk has appeared there, with {1}",
+            name,
+            contents);
         events.accept(new ArrayEvent.OtherDisk(name, contents));
       }
     }

@@ -59,7 +59,8 @@ final class IncomingDisk {
   /** Refuses a disk that another program has written meanwhile. */
   void check() throws IOException {
     if (isShown() && !isThere()) {
-      throw ArrayException.failed(member + " was written by somebody else while it was announced");
+      throw ArrayException.failed(
+          member + " was modified by another process while it was being announced");
     }
   }
 

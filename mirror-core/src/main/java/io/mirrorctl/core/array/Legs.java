@@ -159,7 +159,8 @@ final class Legs {
         }
       } catch (RuntimeException | Error e) {
         // no memory, say; what others have begun must not stay in the batch, to go out much later
-        LOG.log(Level.WARNING, "{0} is served by a thread: {1}", leg.member(), e);
+        LOG.log(
+            Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
       }
       bySteps.add(leg);
     }

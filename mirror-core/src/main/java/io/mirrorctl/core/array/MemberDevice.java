@@ -352,7 +352,8 @@ final class MemberDevice extends DiskWrapper {
       return true;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while old requests to " + name() + " end");
+      throw new InterruptedIOException(
+          "interrupted while waiting for earlier requests to " + name() + " to complete");
     } finally {
       waiting.decrementAndGet();
     }
@@ -367,7 +368,9 @@ final class MemberDevice extends DiskWrapper {
     int changes = detector.changes();
     String what =
         changes == 0
-            ? "%s: the connection was lost with writes under way, which its server may still carry out; try again when the server has answered for 10 s"
+            ? ("%s: the connection was lost with writes in flight, which its server"
+                    + " may still execute; try again when the server has been responding for"
+                    + " 10 s")
                 .formatted(name())
             : "%s: %d writes that were sent to it before have not returned, and could still change it; try again when the disk has answered them"
                 .formatted(name(), changes);

@@ -78,7 +78,7 @@ final class MemberWrites {
     if (now > known) {
       told = now;
       throw new DeviceException(
-          IoFailure.OTHER, lastLoss + ": writes since the flush before may be lost");
+          IoFailure.OTHER, lastLoss + ": writes since the previous flush may be lost");
     }
     restartsKnown = restarted;
   }

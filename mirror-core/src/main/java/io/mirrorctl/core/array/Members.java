@@ -132,7 +132,8 @@ public final class Members {
       over.await();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while other disks are asked for an answer");
+      throw new InterruptedIOException(
+          "interrupted while checking whether the other disks respond");
     } finally {
       end.cancel(false);
     }
@@ -356,7 +357,8 @@ public final class Members {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0} goes on telling that it is being added to the array, which it is not: {1}",
+          "the superblock of {0} still marks the disk as being added, although the"
+              + " operation was cancelled: {1}",
           announced.member(),
           e.getMessage());
     }
@@ -395,7 +397,7 @@ public final class Members {
           disk
               + " is "
               + old.state().word()
-              + "; only an in-sync member can be replaced, else add");
+              + "; only an in-sync member can be replaced, so use add instead");
     }
   }
 
@@ -416,7 +418,7 @@ public final class Members {
                   with,
                   spare.state().word(),
                   spare.isFaulty()
-                      ? "remove it first, then it can be given anew"
+                      ? "remove it first, then specify it again"
                       : "name a spare or a new disk"));
     }
     return set.with(
@@ -442,7 +444,8 @@ public final class Members {
 
   static void checkCount(int count) throws ArrayException {
     if (count < 1 || count > MemberSet.MAX_MEMBERS) {
-      throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
+      throw ArrayException.failed(
+          "an array must have 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
     }
   }
 

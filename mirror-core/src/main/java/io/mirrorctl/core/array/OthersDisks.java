@@ -69,7 +69,9 @@ final class OthersDisks {
         sights.put(member, look(member));
         if (sights.get(member) == Sight.OTHER_DISK) {
           throw ArrayException.refused(
-              "%s is not the disk that other nodes have in use as this member, but perhaps a copy of it: what they write on theirs does not appear there; give this node the same disk as them"
+              ("%s is not the disk that other nodes have in use as this member, but"
+                      + " perhaps a copy of it: their writes do not appear on it; give this node"
+                      + " the same disk that they use")
                   .formatted(member));
         }
       }

@@ -128,8 +128,8 @@ final class OwnershipClaims {
     List<Place> places = places();
     if (places.stream().noneMatch(place -> place.leg().receives())) {
       return List.of(
-          "its members have no room to tell who uses them: a node that does not reach this"
-              + " cluster's ZooKeeper is not kept from using them too");
+          "its members have no room for an ownership record, so nothing prevents a node"
+              + " outside this cluster's ZooKeeper ensemble from using them too");
     }
     List<String> notices = new ArrayList<>();
     for (Found silent : foreign(places)) {
@@ -139,7 +139,7 @@ final class OwnershipClaims {
       if (alone && !force) {
         throw ArrayException.refused(silenceText(silent));
       }
-      notices.add("taken from %s, of whom there is no sign of life".formatted(who(silent)));
+      notices.add("taken from %s, which has stopped renewing its claim".formatted(who(silent)));
     }
     Optional<Found> other = rival(look(places));
     if (other.isEmpty()) {
@@ -252,7 +252,8 @@ final class OwnershipClaims {
 
   /** Says from now on that this node lives, and looks whether somebody else comes. */
   void begin() {
-    ticks = env.repeat("tell that this node lives", Duration.ofMillis(INTERVAL_MILLIS), this::beat);
+    ticks =
+        env.repeat("renew the ownership record", Duration.ofMillis(INTERVAL_MILLIS), this::beat);
   }
 
   /** For a node that comes, and looks whether this one's claims change on its disks. */
@@ -333,11 +334,7 @@ final class OwnershipClaims {
   }
 
   private void tidy(Found other) throws IOException {
-    LOG.log(
-        Level.INFO,
-        "{0}: the claim of {1} on it is left from before",
-        other.place().member(),
-        who(other));
+    LOG.log(Level.INFO, "{0}: found an obsolete claim by {1}", other.place().member(), who(other));
     if (other.slot() != slot) {
       other.place().write(block(other.slot(), ClaimBlock.State.RELEASED), WriteOption.NONE);
     }
@@ -359,7 +356,7 @@ final class OwnershipClaims {
     if (!over && failing.add(place.member())) {
       LOG.log(
           Level.WARNING,
-          "{0}: who uses the array cannot be told there: {1}",
+          "{0}: cannot update the ownership record: {1}",
           place.member(),
           e.getMessage());
     }
@@ -439,7 +436,8 @@ final class OwnershipClaims {
   private String livingText(Found found) {
     boolean otherEnsemble =
         ClaimWatch.block(found.read()).filter(b -> b.owner().cluster().isEmpty()).isEmpty();
-    return "%s is in use by %s%s, which says so on the disk as we look; stop it there first, --force does not help"
+    return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop it"
+            + " there first, --force does not help")
         .formatted(
             found.place().member(),
             who(found),
@@ -451,9 +449,10 @@ final class OwnershipClaims {
         ClaimWatch.block(found.read())
             .map(block -> ", last at %s by its clock".formatted(time(block)))
             .orElse("");
-    return ("%s says that it is in use by %s, not through this node's ZooKeeper ensemble; it was"
-            + " not renewed for %d s while we looked%s. --force takes the array, which destroys"
-            + " data if that one is only paused or cut off from the disks and comes back")
+    return ("%s says that it is in use by %s, not through this node's ZooKeeper ensemble;"
+            + " the claim was not renewed during a wait of %d s%s. --force takes the array,"
+            + " which destroys data if the owner is only paused or cut off from the disks and"
+            + " later resumes")
         .formatted(
             found.place().member(),
             who(found),

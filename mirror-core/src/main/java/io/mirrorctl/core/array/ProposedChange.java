@@ -59,7 +59,8 @@ final class ProposedChange {
     boolean taken =
         set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
     if (taken) {
-      throw ArrayException.failed("number %d is another member's here".formatted(number));
+      throw ArrayException.failed(
+          "number %d belongs to another member on this node".formatted(number));
     }
     Member member = Member.of(candidate, watch);
     member.superblock(own.toBuilder().devNumber(number).build());
@@ -108,7 +109,8 @@ final class ProposedChange {
         ranges
             .acquire(behind, WRITES_END_NANOS, env)
             .orElseThrow(() ->
-                ArrayException.failed("writes behind sector %d last".formatted(behind.start())));
+                ArrayException.failed(
+                    "writes beyond sector %d did not complete in time".formatted(behind.start())));
     synchronized (this) {
       if (!closed) {
         cut = Optional.of(hold);

@@ -258,7 +258,7 @@ final class RangeCopy {
     }
     for (Leg leg : targets) {
       if (leg.isInSync() && !leg.member().isKnownToLack(lost)) {
-        throw new DeviceException(IoFailure.MEDIUM, "nobody can read sectors " + lost.ranges());
+        throw new DeviceException(IoFailure.MEDIUM, "no member can read sectors " + lost.ranges());
       }
     }
     return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;

@@ -66,8 +66,8 @@ final class RedoReplay {
         redo.find()
             .orElseThrow(() ->
                 ArrayException.failed(
-                    "the end of the array is taken for atomic writes, and its label cannot be"
-                        + " found")));
+                    "the end of the array is reserved for atomic writes, but the label"
+                        + " of that area cannot be found")));
     redo.use();
   }
 
@@ -138,9 +138,9 @@ final class RedoReplay {
     boolean enough = area.places() >= redo.placesNeeded();
     if (!enough) {
       notices.add(
-          "there are no atomic writes, as the array had a bitmap for fewer nodes when their place"
-              + " was made; mirrorctl target unmap, and target map with --atomic --force, make a"
-              + " new one");
+          "there are no atomic writes, because the redo area was created for fewer"
+              + " nodes than the bitmap now has; to create a new one, run mirrorctl target"
+              + " unmap, then target map with --atomic --force");
     }
     return enough;
   }
@@ -153,7 +153,8 @@ final class RedoReplay {
       }
       return true;
     } catch (DeviceException e) {
-      notices.add("there are no atomic writes, as their place fails: " + e.getMessage());
+      notices.add(
+          "there are no atomic writes, because I/O to the redo area failed: " + e.getMessage());
       return false;
     }
   }
@@ -168,7 +169,9 @@ final class RedoReplay {
       empty = redo.find();
       if (empty.isPresent() && !redo.isEmpty(empty.get())) {
         notices.add(
-            "atomic writes are off, as another program may have data at the end of the array; mirrorctl target unmap, and target map with --atomic --force, overwrite that");
+            "atomic writes are off, because another program may have data at the end of"
+                + " the array; to overwrite it, run mirrorctl target unmap, then target map"
+                + " with --atomic --force");
         for (int number = 0; number < empty.get().places(); number++) {
           redo.place(empty.get(), number).read(this::leave);
         }

@@ -38,7 +38,8 @@ final class RedoTakeover {
         throw e;
       }
       throw ArrayException.failed(
-          "an atomic write of a dead node cannot be finished: %s; stop the array on all nodes, and assemble it on one with --force, which gives the write up"
+          ("an atomic write of a dead node cannot be finished: %s; stop the array on all"
+                  + " nodes, and assemble it on one with --force, which abandons the write")
               .formatted(e.getMessage()),
           e);
     }
@@ -59,7 +60,8 @@ final class RedoTakeover {
     for (List<SectorRange> windows : parts.suspended().windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {
         throw new DeviceException(
-            IoFailure.BUSY, "an atomic write is finished when another node does not copy there");
+            IoFailure.BUSY,
+            "an atomic write cannot be completed while another node is copying that range");
       }
     }
   }

@@ -169,7 +169,7 @@ final class Settlement {
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
       throw ArrayException.failed(
-          "this node goes by events %d and can read only superblocks with events %d"
+          "this node has event count %d, but the readable superblocks have only event count %d"
               .formatted(before.events(), events()));
     }
     boolean allRead =
@@ -192,7 +192,7 @@ final class Settlement {
     legs.addAll(come);
     ImmutableList<Leg> all = ImmutableList.copyOf(legs);
     if (all.stream().noneMatch(Leg::isInSync)) {
-      throw ArrayException.failed("this node reaches no in-sync member");
+      throw ArrayException.failed("this node cannot reach any in-sync member");
     }
     return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
   }
@@ -213,7 +213,8 @@ final class Settlement {
     }
     if (!undecided) {
       throw ArrayException.failed(
-          member + " came in on other nodes and cannot be read here as they wrote it");
+          member
+              + " was added by other nodes, but the superblock that they wrote cannot be read here");
     }
     return Optional.empty(); // the role is vacant again; its disk keeps what it recorded
   }

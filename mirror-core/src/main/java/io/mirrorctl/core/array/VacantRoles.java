@@ -38,7 +38,10 @@ final class VacantRoles {
       changes.execute(this::fill);
     } catch (RuntimeException | OutOfMemoryError noThread) {
       attempts.decrementAndGet();
-      LOG.log(Level.WARNING, "no spare takes a vacant role: no thread for it: {0}", noThread);
+      LOG.log(
+          Level.WARNING,
+          "cannot activate a spare for a vacant role: no thread for it: {0}",
+          noThread);
     }
   }
 
@@ -63,7 +66,7 @@ final class VacantRoles {
     try {
       var _ = members.transact(MemberSet::withRolesFilled, this::isFilled);
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "no spare takes the place of a lost member: {0}", e.getMessage());
+      LOG.log(Level.WARNING, "cannot replace a failed member with a spare: {0}", e.getMessage());
     } finally {
       attempts.decrementAndGet();
     }

@@ -240,7 +240,8 @@ final class GroupCommit {
   }
 
   private static String describe(Throwable failure) {
-    return "write-intent bitmap not written, what waited for it was not started: "
+    return "the write-intent bitmap could not be written, so the requests waiting for it"
+        + " were not started: "
         + failure.getMessage();
   }
 

@@ -351,7 +351,7 @@ final class AioBatch implements Batch {
       // of a durable write, the other flag may be what is not supported
       if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {
         unavoidable = true;
-        LOG.log(Level.DEBUG, "{0} cannot refuse requests for which it has to wait", name);
+        LOG.log(Level.DEBUG, "{0} does not support non-blocking requests", name);
       }
     }
   }

@@ -79,8 +79,8 @@ final class AioContext {
       throw new DeviceException(
           IoFailure.BUSY,
           call
-              + ": other programs have all that fs.aio-max-nr allows; raise it (sysctl"
-              + " fs.aio-max-nr=1048576), then restart mirrorctl");
+              + ": other programs have used up the fs.aio-max-nr limit; raise it"
+              + " (sysctl fs.aio-max-nr=1048576), then restart mirrorctl");
     }
     if (result < 0 && !Errno.EINTR.is(result)) {
       DeviceException refused = Errno.exception(result, call);

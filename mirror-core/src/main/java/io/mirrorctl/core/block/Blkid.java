@@ -82,11 +82,7 @@ final class Blkid {
     try {
       return Optional.of(new Blkid(SymbolLookup.libraryLookup(LIBRARY, Arena.global())));
     } catch (IllegalArgumentException | UnsatisfiedLinkError e) {
-      LOG.log(
-          System.Logger.Level.DEBUG,
-          "disks are looked at without {0}: {1}",
-          LIBRARY,
-          e.getMessage());
+      LOG.log(System.Logger.Level.DEBUG, "probing disks without {0}: {1}", LIBRARY, e.getMessage());
       return Optional.empty();
     }
   }

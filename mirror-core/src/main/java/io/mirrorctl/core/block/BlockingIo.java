@@ -83,7 +83,8 @@ final class BlockingIo {
       if (failedSync != null) {
         throw new DeviceException(
             failedSync.failure(),
-            "an earlier flush of %s failed, and what it lost is not known: open it anew"
+            ("an earlier flush of %s failed, and it is not known which writes were lost:"
+                    + " reopen the disk")
                 .formatted(name),
             failedSync);
       }
@@ -152,7 +153,7 @@ final class BlockingIo {
       if (whole == 0) {
         throw new DeviceException(
             IoFailure.OTHER,
-            "pwrite %d bytes at %d of %s: only %d were taken"
+            "pwrite %d bytes at %d of %s: only %d were written"
                 .formatted(length - done, offset + done, name, count));
       }
       done += whole;

@@ -404,7 +404,8 @@ final class Libc {
       case "aarch64" -> 0x10000;
       default ->
           throw new UnsatisfiedLinkError(
-              "member I/O knows Linux on x86_64 and aarch64 only, not " + architecture);
+              "member I/O is supported only on Linux on x86_64 and aarch64, not on "
+                  + architecture);
     };
   }
 

@@ -28,8 +28,8 @@ final class Occupants {
     List<String> holders = LockHolders.find(PROC, file.inode());
     if (holders.isEmpty()) {
       return name
-          + " is in use by another program or node that cannot be seen from here;"
-          + " stop the array or virtual machine that has it first";
+          + " is in use by another program or node that cannot be identified from"
+          + " here; first stop the array or virtual machine that is using it";
     }
     boolean own = holders.contains(LockHolders.OWN);
     return "%s is in use by %s; stop that first%s"
@@ -37,7 +37,8 @@ final class Occupants {
             name,
             String.join(", ", holders),
             own
-                ? ", or if it was just removed, wait until it has answered what it was sent"
+                ? ", or if the disk was just removed, wait for its outstanding"
+                    + " requests to complete"
                 : " (an array of another node: mirrorctl stop NAME there)");
   }
 
@@ -64,7 +65,7 @@ final class Occupants {
     above.forEach(holder -> uses.add("part of " + holder));
     uses.addAll(
         LockHolders.find(PROC, device.inode()).stream().map(h -> "in use by " + h).toList());
-    return "%s cannot be had alone: %s; %s"
+    return "%s cannot be opened exclusively: %s; %s"
         .formatted(
             name,
             uses.isEmpty() ? "it is mounted or in use" : String.join(", ", uses),
@@ -81,7 +82,9 @@ final class Occupants {
         .filter(holder -> holder.startsWith("md"))
         .findFirst()
         .map(array ->
-            "Linux has started the array; stop it there (mdadm --stop /dev/%s), and keep Linux from it by a line in /etc/mdadm/mdadm.conf: ARRAY <ignore> UUID=..., with the UUID that mirrorctl examine prints"
+            ("Linux has started the array; stop it there (mdadm --stop /dev/%s), and"
+                    + " prevent automatic assembly with a line in /etc/mdadm/mdadm.conf: ARRAY"
+                    + " <ignore> UUID=..., with the UUID that mirrorctl examine prints")
                 .formatted(array))
         .orElse("give it free first (lsblk shows what stands on it)");
   }

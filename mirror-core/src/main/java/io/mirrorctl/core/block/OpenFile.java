@@ -133,7 +133,7 @@ record OpenFile(
     if (loop.isPresent()) {
       throw new DeviceException(
           IoFailure.BUSY,
-          "%1$s is in use below %2$s; detach that first (losetup --detach %2$s)"
+          "%1$s is in use as the backing file of %2$s; detach that first (losetup --detach %2$s)"
               .formatted(path, loop.get()));
     }
   }
@@ -148,7 +148,8 @@ record OpenFile(
     if (!(access instanceof DeviceAccess.ReadOnly) && ask(fd, Libc.BLKROGET, name) != 0) {
       throw new DeviceException(
           IoFailure.READ_ONLY,
-          "%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or only read what is on it (assemble --readonly)"
+          ("%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or use"
+                  + " it read-only (assemble --readonly)")
               .formatted(name));
     }
     int logical = (int) ask(fd, Libc.BLKSSZGET, name);
@@ -221,7 +222,7 @@ record OpenFile(
       throw new DeviceException(
           IoFailure.INVALID,
           bytes == 0
-              ? name + " has no size; a file is given one by truncate -s SIZE FILE"
+              ? name + " is empty; set the size of a file with truncate -s SIZE FILE"
               : "%s has %d bytes, less than one sector of %d".formatted(name, bytes, unit));
     }
     return bytes - bytes % unit;

@@ -80,7 +80,7 @@ final class ScsiKeys {
     if (!outcome.isAnswered()) {
       throw new DeviceException(
           outcome.transport() == 0 ? IoFailure.NOT_SUPPORTED : IoFailure.GONE,
-          "%s does not tell of reservations (SCSI status 0x%x, host status 0x%x)"
+          "%s does not report its reservations (SCSI status 0x%x, host status 0x%x)"
               .formatted(name, outcome.status(), outcome.transport()));
     }
   }

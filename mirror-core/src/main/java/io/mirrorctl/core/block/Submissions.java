@@ -84,7 +84,8 @@ public final class Submissions implements Closeable {
       env.io().execute(submissions::tellOfEnds);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       submissions.close();
-      throw new DeviceException(IoFailure.OTHER, "no thread to hear of ends", noThread);
+      throw new DeviceException(
+          IoFailure.OTHER, "no thread is available to receive I/O completions", noThread);
     }
     return submissions;
   }
@@ -141,7 +142,10 @@ public final class Submissions implements Closeable {
                 rest.submit();
               });
         } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-          LOG.log(Level.WARNING, "no thread for requests that wait behind a disk", noThread);
+          LOG.log(
+              Level.WARNING,
+              "no thread is available for requests that are queued behind a disk",
+              noThread);
         }
       }
     }

@@ -108,7 +108,7 @@ public final class Await {
       return within(future, limit, what);
     } catch (TimeoutException e) {
       throw new IOException(
-          "%s: no answer within %d s; it may come yet, see mirrorctl nodes"
+          "%s: no answer within %d s; the operation may still complete, see mirrorctl nodes"
               .formatted(what, limit.toSeconds()),
           e);
     }

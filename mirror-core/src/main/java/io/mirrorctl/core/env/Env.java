@@ -112,7 +112,8 @@ public record Env(
             io.execute(task);
           } catch (RejectedExecutionException | OutOfMemoryError noThread) {
             // thrown, it would be the timer's last run
-            LOG.log(Level.WARNING, "no thread to {0}, tried again: {1}", purpose, noThread);
+            LOG.log(
+                Level.WARNING, "no thread is available to {0}; will retry: {1}", purpose, noThread);
           }
         };
     return timer.scheduleWithFixedDelay(

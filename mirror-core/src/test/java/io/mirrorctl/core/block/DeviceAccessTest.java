@@ -299,7 +299,7 @@ class DeviceAccessTest {
       Path disk = mounted.below().path();
       for (DeviceAccess access : new DeviceAccess[] {EXCLUSIVE, NORTH}) {
         assertThatThrownBy(() -> FileDevice.open(disk, access))
-            .hasMessageContaining(disk + " cannot be had alone: mounted at " + mountPoint);
+            .hasMessageContaining(disk + " cannot be opened exclusively: mounted at " + mountPoint);
         refused(IoFailure.BUSY, () -> FileDevice.open(disk, access));
       }
       FileDevice.open(disk, READ_ONLY).close();

@@ -54,7 +54,7 @@ class FileDeviceTest {
   void anEmptyOrTinyFileIsRefused() throws Exception {
     Path file = sparseFile(directory, 0);
     assertThatThrownBy(() -> FileDevice.open(file, READ_ONLY))
-        .hasMessage(file + " has no size; a file is given one by truncate -s SIZE FILE");
+        .hasMessage(file + " is empty; set the size of a file with truncate -s SIZE FILE");
     Files.write(file, new byte[511]);
     assertThatThrownBy(() -> FileDevice.open(file, READ_ONLY))
         .hasMessage(file + " has 511 bytes, less than one sector of 512");

@@ -74,7 +74,8 @@ class AwaitTest {
         .isInstanceOf(TimeoutException.class);
     assertThatThrownBy(() -> Await.answer(never, Duration.ZERO, "joining"))
         .isInstanceOf(IOException.class)
-        .hasMessage("joining: no answer within 0 s; it may come yet, see mirrorctl nodes");
+        .hasMessage(
+            "joining: no answer within 0 s; the operation may still complete, see mirrorctl nodes");
     assertThat(never).isNotDone();
   }
 

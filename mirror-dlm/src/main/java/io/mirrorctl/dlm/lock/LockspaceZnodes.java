@@ -16,7 +16,8 @@ record LockspaceZnodes(String lockspace) {
   static void check(String name) {
     Preconditions.checkArgument(
         NAME.matcher(name).matches(),
-        "'%s' is no name: 1 to 64 letters, digits and . _ : - are, but not . or ..",
+        "'%s' is not a valid name: use 1 to 64 letters, digits and . _ : - characters;"
+            + " . and .. are not allowed",
         name);
   }
 

@@ -214,7 +214,7 @@ final class ClusterMember {
     switch (event) {
       case SUSPENDED -> LOG.info("node {}: the servers do not answer", settings.node());
       case RECONNECTED -> {
-        LOG.info("node {}: the servers answer again", settings.node());
+        LOG.info("node {}: the ZooKeeper servers are responding again", settings.node());
         if (membership != null) {
           membership.reconnected();
         }
@@ -225,7 +225,7 @@ final class ClusterMember {
         } else if (phase == Phase.JOINING) {
           fellOut(
               HaltCode.SESSION_LOST,
-              "node %d lost its session while it joined".formatted(settings.node()));
+              "node %d lost its session while joining".formatted(settings.node()));
         } else if (phase == Phase.MEMBER) {
           halt(HaltCode.SESSION_LOST, "the cluster may have changed since");
         } else {
@@ -291,7 +291,7 @@ final class ClusterMember {
     if (phase == Phase.JOINING) {
       fellOut(
           HaltCode.EJECTED,
-          "node %d was ejected while it joined: %s".formatted(settings.node(), why));
+          "node %d was ejected while joining: %s".formatted(settings.node(), why));
     } else {
       halt(HaltCode.EJECTED, why);
     }
@@ -377,7 +377,7 @@ final class ClusterMember {
     try {
       return ports.listener().halted(code, text);
     } catch (RuntimeException | Error e) {
-      LOG.error("{}: the callback that tells of a halt failed", membership.id(), e);
+      LOG.error("{}: the halt callback failed", membership.id(), e);
       return CompletableFuture.failedFuture(e);
     }
   }
@@ -569,7 +569,7 @@ final class ClusterMember {
         })
         .thenApply(outcome -> {
           if (outcome instanceof Outcome.Refused<R>(Op guard) && guard.equals(standing)) {
-            findEnd(HaltCode.REMOVED, "the view cannot be changed by it");
+            findEnd(HaltCode.REMOVED, "it can no longer change the view");
           }
           return outcome;
         });

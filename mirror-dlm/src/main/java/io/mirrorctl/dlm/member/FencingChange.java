@@ -45,7 +45,7 @@ record FencingChange(ClusterMember member, boolean required) {
     return switch (outcome) {
       case Outcome.Done<ServiceResult>(var answer) -> answer;
       case Outcome.Refused<ServiceResult> _ ->
-          new ServiceResult.Transient("somebody has changed it at the same time");
+          new ServiceResult.Transient("another request changed it at the same time");
       case Outcome.Over<ServiceResult>() -> member.services().notMember();
     };
   }
@@ -55,8 +55,8 @@ record FencingChange(ClusterMember member, boolean required) {
     return now.members().stream()
         .filter(member.link().deaths()::isUnfenced)
         .findFirst()
-        .map(dead ->
-            new ServiceResult.Transient(dead.id() + " is dead and has to be fenced before"));
+        .map(
+            dead -> new ServiceResult.Transient(dead.id() + " is dead and has to be fenced first"));
   }
 
   /** Reports the nodes that have a fence agent, or may have one, and so keep fencing required. */
@@ -64,8 +64,7 @@ record FencingChange(ClusterMember member, boolean required) {
     Peers peers = member.link().peers();
     if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
       return Optional.of(
-          new ServiceResult.Transient(
-              "whether all nodes are without a fence agent is not known yet"));
+          new ServiceResult.Transient("it is not known yet whether any node has a fence agent"));
     }
     List<Incarnation> agents =
         now.active().stream()

@@ -154,7 +154,7 @@ final class Joining {
   }
 
   void sessionLost() {
-    trouble(new SessionLostException("the session with the servers is over"));
+    trouble(new SessionLostException("the ZooKeeper session has ended"));
   }
 
   private void trouble(Throwable failure) {
@@ -253,7 +253,8 @@ final class Joining {
           if (result instanceof CommitResult.Refused(int index, var reason)
               && !(index == 0 && reason == CommitResult.Reason.EXISTS)) {
             fault(
-                "the cluster's first records cannot be made: part %d, %s".formatted(index, reason));
+                "the cluster's initial records cannot be created: part %d, %s"
+                    .formatted(index, reason));
           } else {
             readSettings();
           }
@@ -276,7 +277,7 @@ final class Joining {
         link.store().read(MembershipZnodes.VIEW),
         unlessOver(view -> {
           if (view.isEmpty()) {
-            fault(MembershipZnodes.VIEW + " does not exist: somebody has removed the records");
+            fault(MembershipZnodes.VIEW + " does not exist: the records have been deleted");
           } else {
             viewRead(view.get());
           }
@@ -364,7 +365,8 @@ final class Joining {
               ? new Step.Fault(
                   same.get()
                       + " is up: two nodes cannot have one number; stop one, or give it another name")
-              : new Step.Wait(same.get() + " has a session; whether it lives is not known yet"));
+              : new Step.Wait(
+                  same.get() + " has a session, but it is not known yet whether it is alive"));
     }
     // to join starts a regroup, which would hold everybody's I/O until these are surely dead
     for (ViewMember member : link.deaths().pending(now)) {

@@ -61,7 +61,7 @@ final class Quorum {
     if (member.phase() != Phase.MEMBER) {
       return Optional.of(
           new QuorumResult.NotMember(
-              "node %d is no member of the cluster: %s"
+              "node %d is not a member of the cluster: %s"
                   .formatted(member.settings().node(), member.word())));
     }
     if (member.isSuspended()) {
@@ -90,7 +90,7 @@ final class Quorum {
           }
           return CompletableFuture.completedFuture(
               new QuorumResult.NotMember(
-                  "node %d is no member of the cluster any more"
+                  "node %d is no longer a member of the cluster"
                       .formatted(member.settings().node())));
         });
   }
@@ -117,7 +117,8 @@ final class Quorum {
     }
     Optional<ViewMember> target = now.node(node).filter(m -> m.state() == ViewMember.State.UP);
     if (target.isEmpty()) {
-      return answer(now, new QuorumResult.NotMember("node %d is no active member".formatted(node)));
+      return answer(
+          now, new QuorumResult.NotMember("node %d is not an active member".formatted(node)));
     }
     Optional<Incarnation> wanted = Optional.of(target.get().id());
     if (now.owner().equals(wanted)) {
@@ -135,7 +136,7 @@ final class Quorum {
       return answer(
           now,
           new QuorumResult.Otherwise(
-              now.owner(), "%s owns the quorum and can hand it on".formatted(now.owner().get())));
+              now.owner(), "%s owns the quorum and can transfer it".formatted(now.owner().get())));
     }
     return new Attempt<>(
         now.ownedBy(wanted), Optional.of(new QuorumResult.Chosen(wanted, now.epoch())));

@@ -66,10 +66,12 @@ final class Services {
         switch (outcome) {
           case Outcome.Done<Long>(Long epoch) -> new ServiceResult.Done(epoch, self + " left");
           case Outcome.Refused<Long> _ ->
-              new ServiceResult.NotMember(self + " was ejected while it left");
+              new ServiceResult.NotMember(self + " was ejected while leaving");
           case Outcome.Over<Long>() ->
               new ServiceResult.NotMember(
-                  self + " lost its session while it left: the others wait for its lease");
+                  self
+                      + " lost its session while leaving: the other nodes will wait for"
+                      + " its lease to expire");
         };
     result.complete(answer);
     member.over(answer.text());
@@ -120,7 +122,7 @@ final class Services {
             loop.when(
                 member.change(now -> Regroup.stopping(now, self)),
                 outcome ->
-                    result.complete(answer(outcome, self + " takes part in no regroup any more"))));
+                    result.complete(answer(outcome, self + " no longer takes part in regroups"))));
     return result;
   }
 
@@ -205,7 +207,7 @@ final class Services {
           } else if (entry.isEmpty() || entry.get().version() > 0) {
             result.complete(
                 new ServiceResult.Done(
-                    member.view().epoch(), victim + " could renew its lease no more already"));
+                    member.view().epoch(), victim + " was already unable to renew its lease"));
           } else {
             put(store, victim, entry.get(), why, result);
           }
@@ -264,7 +266,8 @@ final class Services {
     if (member.link().peers().isAway(accused)) {
       return done(
           new ServiceResult.Done(
-              member.view().epoch(), accused + " is known to be away, and will be taken out"));
+              member.view().epoch(),
+              accused + " is already known to be unreachable and will be removed"));
     }
     return member
         .change(now -> Regroup.accused(now, self, accused))
@@ -380,7 +383,7 @@ final class Services {
 
   ServiceResult notMember() {
     return new ServiceResult.NotMember(
-        "node %d is no member of the cluster: %s"
+        "node %d is not a member of the cluster: %s"
             .formatted(member.settings().node(), member.word()));
   }
 

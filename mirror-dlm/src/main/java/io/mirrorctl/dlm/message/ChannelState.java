@@ -102,7 +102,8 @@ final class ChannelState {
             case LockOutcome.Left() -> end("this node left the lockspace");
             case LockOutcome.Deadlock() ->
                 halt(
-                    "the lock manager found a deadlock at %s, where the exchange of messages has none"
+                    ("the lock manager found a deadlock at %s, which the message"
+                            + " protocol should make impossible")
                         .formatted(asks.get(ran.grants().size())));
             case LockOutcome.Granted _,
                 LockOutcome.Released _,

@@ -136,7 +136,7 @@ final class MessageDelivery {
           state.apply(envelope, _ -> complete(envelope, value, exclusive, false, next));
         } else {
           state.halt(
-              "message %d is half-way while this node stands at message %d"
+              "message %d is partly delivered, but this node is at message %d"
                   .formatted(
                       Integer.toUnsignedLong(envelope.sequence()),
                       Integer.toUnsignedLong(state.sequence())));
@@ -144,7 +144,7 @@ final class MessageDelivery {
       }
       case MessageRead.Unreadable(int sender, _, _, var reason) ->
           state.halt(
-              "slot %d left a message half-way that this node cannot read: %s"
+              "slot %d left a partly delivered message that this node cannot read: %s"
                   .formatted(sender, reason));
     }
   }

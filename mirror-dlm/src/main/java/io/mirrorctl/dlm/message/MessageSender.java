@@ -298,7 +298,7 @@ final class MessageSender {
         begin(exclusive);
       } else {
         state.halt(
-            "message %d was sent while this node stood at message %d"
+            "message %d was sent while this node was at message %d"
                 .formatted(
                     Integer.toUnsignedLong(sequenceOf(value)),
                     Integer.toUnsignedLong(state.sequence())));

@@ -76,7 +76,8 @@ final class Receiving {
       case MessageRead.Unreadable(int sender, int sequence, boolean fact, var reason) -> {
         if (isNew(sequence)) {
           if (fact) {
-            state.halt("slot %d sent what this node cannot read: %s".formatted(sender, reason));
+            state.halt(
+                "slot %d sent a message that this node cannot read: %s".formatted(sender, reason));
           } else {
             state.applied(sequence, Answer.refused(reason));
             answer(state.answer());

@@ -184,7 +184,8 @@ final class Connecting {
     int colon = line.indexOf(':');
     if (colon < 1 || colon == line.length() - 1 || line.lines().count() != 1) {
       throw new StoreException(
-          Kind.FILE_UNUSABLE, "user file %s: wanted one line, name:password".formatted(file));
+          Kind.FILE_UNUSABLE,
+          "user file %s: expected one line of the form name:password".formatted(file));
     }
     return line.getBytes(StandardCharsets.UTF_8);
   }

@@ -94,7 +94,7 @@ final class Diagnosis {
             .collect(joining("; "));
     return new StoreException(
         Kind.TOO_OLD,
-        "ZooKeeper is too old, %s is the first that will do: %s".formatted(OLDEST, versions));
+        "ZooKeeper is too old, %s or later is required: %s".formatted(OLDEST, versions));
   }
 
   /** Whether a ZooKeeper is there that this node can talk to. */
@@ -168,7 +168,7 @@ final class Diagnosis {
   private String wantOfCertificate() {
     return options.tls().flatMap(ZooKeeperOptions.Tls::keyStore).isPresent()
         ? "refuses our certificate"
-        : "wants a certificate of ours";
+        : "requires a client certificate";
   }
 
   private Finding askSafely(Socket socket, InetSocketAddress address)
@@ -248,7 +248,7 @@ final class Diagnosis {
       return new Finding(Server.UP, "up and serving now" + version(answer));
     }
     if (answer.contains("not in the whitelist")) {
-      return new Finding(Server.UP, "up, but does not tell its state");
+      return new Finding(Server.UP, "up, but does not report its state");
     }
     return new Finding(Server.AWAY, "does not answer as ZooKeeper does" + hint());
   }

@@ -91,7 +91,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   public static EmbeddedZooKeeper start(Options options) throws StoreException {
     if ("no".equals(System.getProperty("zookeeper.forceSync"))) {
       throw new StoreException(
-          "zookeeper.forceSync=no is set: ZooKeeper would forget what it has answered");
+          "zookeeper.forceSync=no is set: ZooKeeper could lose changes that it has acknowledged");
     }
     System.setProperty("zookeeper.admin.enableServer", "false");
     ServiceUtils.setSystemExitProcedure(
@@ -120,7 +120,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
           throw e;
         }
         LOG.warn(
-            "ZooKeeper in {} cannot listen on port {} again, as somebody else does; who knows it by that port does not find it",
+            "ZooKeeper in {} cannot listen on its previous port {}, which is in use;"
+                + " clients configured with that port will not be able to connect",
             directory,
             last);
       }

@@ -54,7 +54,7 @@ final class TlsSettings {
                       || cause instanceof UnrecoverableKeyException);
       return unusable(
           locked
-              ? password.isEmpty() ? "needs a password" : "has another password than the one given"
+              ? password.isEmpty() ? "needs a password" : "cannot be opened with the given password"
               : "cannot be used: " + Diagnosis.innermost(e));
     }
   }

@@ -299,7 +299,7 @@ class ConnectingTest {
     try (var old = StandaloneServer.of(Path.of(System.getProperty("zookeeper.old.jars")), data)) {
       var options = ZooKeeperOptions.of(old.connectString(), root);
       assertThat(refusal(Kind.TOO_OLD, options.withConnectTimeout(GiveUp.AFTER)))
-          .contains("ZooKeeper is too old, 3.6 is the first that will do")
+          .contains("ZooKeeper is too old, 3.6 or later is required")
           .containsPattern(old.connectString() + ": up and serving now \\(version 3\\.[0-5]\\.");
     }
   }

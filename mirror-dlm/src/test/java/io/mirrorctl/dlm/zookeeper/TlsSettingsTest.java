@@ -54,7 +54,7 @@ class TlsSettingsTest {
     assertUntrusted(directory.resolve("absent.p12"), NONE, "cannot be read: no such file");
     assertUntrusted(trust, NONE, "needs a password");
     Path wrong = file("wrong-password", "wrong");
-    assertUntrusted(trust, Optional.of(wrong), "has another password than the one given");
+    assertUntrusted(trust, Optional.of(wrong), "cannot be opened with the given password");
     assertUntrusted(key, password, "has no certificate that Java would trust");
     assertUntrusted(file("text.pem", "-----BEGIN -----"), NONE, "has no certificate that Java");
     assertUntrusted(file("ca.pfx", "0"), NONE, "has no known format; use a .pem, .p12 or .jks");

@@ -139,7 +139,7 @@ class TlsTest {
             refusal(
                 Kind.TLS_REFUSED, options(server.connectString(), serverTrust, Optional.empty())))
         .contains("TLS failed")
-        .contains("wants a certificate of ours");
+        .contains("requires a client certificate");
     assertThat(
             refusal(
                 Kind.TLS_REFUSED,

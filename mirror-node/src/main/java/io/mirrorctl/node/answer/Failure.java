@@ -34,7 +34,7 @@ public record Failure(ExitCode code, String text) {
       case DeviceException d -> failed(withAdvice(d.getMessage(), d.failure()));
       case NoSuchFileException f -> failed(f.getFile() + ": no such file or directory");
       case AccessDeniedException f ->
-          failed(f.getFile() + ": permission denied; run as a user who may, often root");
+          failed(f.getFile() + ": permission denied; run as a user with access, usually root");
       case FileSystemException f ->
           failed(f.getReason() == null ? f.getFile() + " cannot be used" : f.getMessage());
       case InterruptedIOException i -> failed("interrupted" + behind(i));
@@ -69,11 +69,13 @@ public record Failure(ExitCode code, String text) {
       case READ_ONLY ->
           message
               + (message.endsWith("Read-only file system")
-                  ? "; mount it for writing, or only read what is on the disk (assemble --readonly)"
+                  ? "; remount the file system read-write, or use the disk read-only"
+                      + " (assemble --readonly)"
                   : "; run as a user who may write it, often root");
-      case MEDIUM -> message + "; the disk is failing there, or its file system is";
-      case BUSY -> message + "; stop who uses it first";
-      case GONE -> message + "; see whether the disk, or the server it is on, is there";
+      case MEDIUM ->
+          message + "; the disk is failing at that location, or its file system is damaged";
+      case BUSY -> message + "; first stop the program that is using it";
+      case GONE -> message + "; see whether the disk, or its server, is reachable";
       case TIMEOUT -> message + "; see whether the disk, or the server it is on, still works";
       case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, CLOSED, OTHER -> message;
     };

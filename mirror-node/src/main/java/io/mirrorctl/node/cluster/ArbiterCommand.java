@@ -50,9 +50,8 @@ final class ArbiterCommand implements Arbiter {
         () -> {
           Optional<String> refusal = refusal(lost);
           refusal.ifPresentOrElse(
-              why ->
-                  LOG.log(Level.WARNING, "node {0} does not win the arbitration: {1}", node, why),
-              () -> LOG.log(Level.INFO, "the arbiter has node {0} win", node));
+              why -> LOG.log(Level.WARNING, "node {0} did not win the arbitration: {1}", node, why),
+              () -> LOG.log(Level.INFO, "the arbiter chose node {0}", node));
           return refusal.isEmpty();
         },
         io);

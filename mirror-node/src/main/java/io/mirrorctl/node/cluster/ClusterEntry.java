@@ -71,13 +71,13 @@ record ClusterEntry(
 
   private static String advice(StoreException.Kind kind) {
     return switch (kind) {
-      case UNREACHABLE -> "; check the address, and that ZooKeeper runs there";
-      case NO_QUORUM -> "; a majority of its servers has to run";
+      case UNREACHABLE -> "; check the address, and check that ZooKeeper is running there";
+      case NO_QUORUM -> "; a majority of its servers must be running";
       case USER_REFUSED -> "; check --zookeeper-user or --zookeeper-jaas";
       case FOREIGN_ROOT -> "; choose another name for --cluster, or remove what is there";
       case OTHER_FORMAT -> "; run the same release on all nodes";
       case TLS_REFUSED -> "; check --zookeeper-tls-ca and --zookeeper-tls-key";
-      case TOO_OLD -> "; update its servers, one after the other";
+      case TOO_OLD -> "; upgrade its servers one at a time";
       case FILE_UNUSABLE, OUTCOME_UNKNOWN, SESSION_LOST, OTHER -> "";
     };
   }
@@ -126,7 +126,8 @@ record ClusterEntry(
     if (arbiter.isPresent()) {
       Optional<String> refusal = await(arbiter.get()::refusesReturn, unwanted, _ -> {});
       if (refusal.isPresent()) {
-        throw new IOException("it lost an arbitration, and may not return: " + refusal.get());
+        throw new IOException(
+            "it lost an arbitration and is not allowed to rejoin: " + refusal.get());
       }
     }
   }
@@ -145,7 +146,7 @@ record ClusterEntry(
       if (unwanted.getAsBoolean()) {
         var _ = result.thenAcceptAsync(disposal, io);
         throw new InterruptedIOException(
-            "node %s was told to stop before it was in cluster %s"
+            "node %s was stopped before it joined cluster %s"
                 .formatted(config.node(), config.cluster()));
       }
     }

@@ -51,7 +51,8 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
     return new ClusterEvent(
         "late-write",
         Optional.of(node),
-        "a write to %s, sectors %s, came back after the end of the lease: others may have written there since"
+        ("a write to %s, sectors %s, completed after the lease had expired: other nodes"
+                + " may have written those sectors in the meantime")
             .formatted(write.disk(), write.sectors()),
         true);
   }

@@ -35,7 +35,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class ClusterMembership implements Closeable {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
-  private static final String STOPPING = "it is stopping, for its machine to go down";
+  private static final String STOPPING = "it is stopping so that its host can shut down";
 
   /** A caller that asks what is waiting needs a quick answer. */
   private static final Duration LOOK_LIMIT = Duration.ofSeconds(5);
@@ -106,7 +106,8 @@ public final class ClusterMembership implements Closeable {
     if (!closing.isDone()) {
       LOG.log(
           Level.ERROR,
-          "node {0}: the ZooKeeper in this process has failed, and with it cluster {1}; start the node again",
+          "node {0}: the embedded ZooKeeper server has failed, so cluster {1} is"
+              + " unavailable; restart the node",
           config.node(),
           config.cluster());
     }
@@ -163,7 +164,7 @@ public final class ClusterMembership implements Closeable {
   public Optional<String> over() {
     return place instanceof Place.In(var _, Life life) && life.halted().isDone()
         ? Optional.of(
-            "node %s fell out of cluster %s while it started: %s"
+            "node %s lost its membership of cluster %s during startup: %s"
                 .formatted(config.node(), config.cluster(), life.halted().join()))
         : Optional.empty();
   }
@@ -201,7 +202,7 @@ public final class ClusterMembership implements Closeable {
             .exceptionally(e -> {
               LOG.log(
                   Level.ERROR,
-                  "node " + config.node() + " does not come back any more, by a bug",
+                  "node " + config.node() + " has stopped trying to rejoin because of a bug",
                   e);
               return null;
             });
@@ -288,17 +289,17 @@ public final class ClusterMembership implements Closeable {
       case Place.Out(String reason, var _) ->
           throw new CommandException(
               ExitCode.FAILED,
-              "node %s is out of cluster %s and tries to come back: %s"
+              "node %s is out of cluster %s and is trying to rejoin: %s"
                   .formatted(config.node(), config.cluster(), reason));
       case Place.Stopping _ ->
           throw new CommandException(
               ExitCode.FAILED,
-              "node %s is stopping in cluster %s; start it again to have it back"
+              "node %s is stopping in cluster %s; start it again to rejoin the cluster"
                   .formatted(config.node(), config.cluster()));
       case Place.Left _ ->
           throw new CommandException(
               ExitCode.FAILED,
-              "node %s has left cluster %s; start it again to have it back"
+              "node %s has left cluster %s; start it again to rejoin the cluster"
                   .formatted(config.node(), config.cluster()));
     };
   }

@@ -47,7 +47,7 @@ record Farewell(Store store, int own, InstantSource clock) {
         }
       }
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "when node {0} went is not kept: {1}", number, e.getMessage());
+      LOG.log(Level.DEBUG, "cannot record when node {0} went down: {1}", number, e.getMessage());
     }
   }
 
@@ -58,7 +58,7 @@ record Farewell(Store store, int own, InstantSource clock) {
       CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT); // or it is there
       var _ = giveUp(victim.node());
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "that {0} was ejected is not kept: {1}", victim, e.getMessage());
+      LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
     }
   }
 
@@ -71,7 +71,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     try {
       keep(seen -> seen.with(Set.of(own), clock.millis()));
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "when this node went is not kept: {0}", e.getMessage());
+      LOG.log(Level.DEBUG, "cannot record when this node left: {0}", e.getMessage());
     }
   }
 

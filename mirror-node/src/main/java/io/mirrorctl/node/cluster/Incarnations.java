@@ -124,7 +124,8 @@ final class Incarnations {
   private String notIn(String why) {
     return number == 0
         ? "node %s cannot join cluster %s: %s".formatted(config.node(), config.cluster(), why)
-        : "node %s, which has number %d, is not in cluster %s: %s; mirrorctl nodes on another node shows who is"
+        : ("node %s, which has number %d, is not in cluster %s: %s; run mirrorctl"
+                + " nodes on another node to list the members")
             .formatted(config.node(), number, config.cluster(), why);
   }
 
@@ -187,7 +188,7 @@ final class Incarnations {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "node {0} ends without having left its cluster: {1}",
+          "node {0} is exiting without leaving its cluster cleanly: {1}",
           config.node(),
           e.getMessage());
       node.close();
@@ -199,7 +200,8 @@ final class Incarnations {
     String owner = NodeNames.read(node.membership().store()).nameOf(number);
     if (!owner.equals(config.node())) {
       throw new IOException(
-          "number %d went to node %s before this one was in; try again".formatted(number, owner));
+          "number %d went to node %s before this one had joined; try again"
+              .formatted(number, owner));
     }
   }
 
@@ -225,8 +227,9 @@ final class Incarnations {
     if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
       LOG.log(
           Level.WARNING,
-          "node {0}: the session timeout is {1} ms, not {2} ms as asked for: that of the cluster counts,"
-              + " within the limits of ZooKeeper",
+          "node {0}: the session timeout is {1} ms instead of the requested {2} ms,"
+              + " because the setting of the cluster and the limits of ZooKeeper take"
+              + " precedence",
           config.node(),
           Long.toString(counts),
           Long.toString(wanted.get().toMillis()));

@@ -80,12 +80,14 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
   static LastSeen decode(Bytes data) {
     var lines = data.text().lines().toList();
     checkArgument(
-        !lines.isEmpty() && lines.getFirst().equals(HEADER), "%s does not begin as ours", PATH);
+        !lines.isEmpty() && lines.getFirst().equals(HEADER),
+        "%s does not begin with the expected header",
+        PATH);
     var sights = new TreeMap<Integer, Sight>();
     for (String line : lines.subList(1, lines.size())) {
       checkArgument(
           line.matches("[0-9]{1,2} [0-9]{1,18}(" + LOST + ")?"),
-          "%s has a line \"%s\"",
+          "%s contains the invalid line \"%s\"",
           PATH,
           line);
       String[] words = line.split(" ", -1);
@@ -95,7 +97,7 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
               && number <= NodeNumbers.HIGHEST
               && sights.put(number, new Sight(Long.parseLong(words[1]), line.endsWith(LOST)))
                   == null,
-          "%s has a line \"%s\": out of range, or there twice",
+          "%s contains the line \"%s\", which is out of range or a duplicate",
           PATH,
           line);
     }

@@ -62,8 +62,9 @@ final class LeaveLimit implements AutoCloseable {
     ended = true;
     LOG.log(
         Level.WARNING,
-        "node {0} ends without having left its cluster, as {1}: the others wait for its lease, and"
-            + " take over what it had not finished",
+        "node {0} is exiting without leaving its cluster cleanly, because {1}; the"
+            + " other nodes will wait for its lease to expire and then take over its"
+            + " unfinished work",
         name,
         away ? "ZooKeeper does not answer" : "that took too long");
     env.io().execute(node::close);

@@ -89,7 +89,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
   private int own(int number) throws CommandException {
     if (wanted.isPresent() && wanted.getAsInt() != number) {
       throw refused(
-          "--node-number is %d, but node %s has number %d; leave --node-number out"
+          "--node-number is %d, but node %s has number %d; omit --node-number"
               .formatted(wanted.getAsInt(), name, number));
     }
     return number;

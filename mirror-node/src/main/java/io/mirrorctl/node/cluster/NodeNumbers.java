@@ -31,7 +31,8 @@ record NodeNumbers(SortedMap<Integer, String> names) {
         !name.isEmpty()
             && name.length() <= LONGEST_NAME
             && name.chars().noneMatch(c -> c <= ' ' || c == 127),
-        "the node's name \"%s\" is empty, has a blank in it, or more than %s characters",
+        "the node name \"%s\" is empty, contains a space or control character, or has"
+            + " more than %s characters",
         name,
         LONGEST_NAME);
   }
@@ -85,21 +86,22 @@ record NodeNumbers(SortedMap<Integer, String> names) {
         continue;
       }
       int blank = line.indexOf(' ');
-      checkArgument(blank > 0, "%s has a line \"%s\"", PATH, line);
+      checkArgument(blank > 0, "%s contains the invalid line \"%s\"", PATH, line);
       String name = line.substring(blank + 1);
       checkName(name);
       int number;
       try {
         number = Integer.parseInt(line.substring(0, blank));
       } catch (NumberFormatException e) {
-        throw new IllegalArgumentException("%s has a line \"%s\"".formatted(PATH, line), e);
+        throw new IllegalArgumentException(
+            "%s contains the invalid line \"%s\"".formatted(PATH, line), e);
       }
       checkArgument(
           number >= 1
               && number <= HIGHEST
               && !names.containsValue(name)
               && names.put(number, name) == null,
-          "%s has a line \"%s\": out of range, or there twice",
+          "%s contains the line \"%s\", which is out of range or a duplicate",
           PATH,
           line);
     }

@@ -69,7 +69,8 @@ public final class Operations {
     }
     throw new CommandException(
         ExitCode.FAILED,
-        "cluster %s has no node %s; mirrorctl nodes shows those it has".formatted(cluster, named));
+        "cluster %s has no node %s; run mirrorctl nodes to list its nodes"
+            .formatted(cluster, named));
   }
 
   /** Takes the cluster through a regroup; says what came of it. */
@@ -114,7 +115,8 @@ public final class Operations {
     if (result instanceof ServiceResult.Refused) {
       throw new CommandException(
           ExitCode.FAILED,
-          "fencing stays required in cluster %s while a node has a fence command; restart %s without --fence before"
+          ("fencing stays required in cluster %s while a node has a fence command; first"
+                  + " restart %s without --fence")
               .formatted(cluster, String.join(" and ", fencing().nodes())));
     }
     return done(result);

@@ -51,11 +51,11 @@ record ShellQuestion(String name, String command, Duration limit, Executor io) {
     try {
       if (!process.waitFor(limit.toMillis(), TimeUnit.MILLISECONDS)) {
         return Optional.of(
-            "the %s was killed: not done after %d ms".formatted(name, limit.toMillis()));
+            "the %s was killed: it did not finish within %d ms".formatted(name, limit.toMillis()));
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      return Optional.of("the %s was killed: this node ends".formatted(name));
+      return Optional.of("the %s was killed: this node is stopping".formatted(name));
     } finally {
       kill(process);
     }

@@ -47,7 +47,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
             .anyMatch(m -> m.state().equals("spare") || m.state().equals("recovering"));
     return new DiskChange(
         disk,
-        "%s is not used any more%s; mirrorctl remove %s %s lets go of it"
+        "%s is not used any more%s; mirrorctl remove %s %s removes it from the array"
             .formatted(
                 disk,
                 replaced ? ", and another takes its place" : "",

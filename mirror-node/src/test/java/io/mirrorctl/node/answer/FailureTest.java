@@ -32,7 +32,7 @@ class FailureTest {
     assertThat(Failure.of(new NoSuchFileException("/a")).text())
         .isEqualTo("/a: no such file or directory");
     assertThat(Failure.of(new AccessDeniedException("/a")).text())
-        .isEqualTo("/a: permission denied; run as a user who may, often root");
+        .isEqualTo("/a: permission denied; run as a user with access, usually root");
     assertThat(Failure.of(new UncheckedIOException(new IOException("disk on fire"))).text())
         .isEqualTo("disk on fire");
   }
@@ -42,7 +42,7 @@ class FailureTest {
     assertThat(Failure.of(new DeviceException(IoFailure.NO_SPACE, "pwrite: full")).text())
         .isEqualTo("pwrite: full; free some space on the file system below and try again");
     assertThat(Failure.of(new DeviceException(IoFailure.GONE, "nbd://a/b: refused")).text())
-        .isEqualTo("nbd://a/b: refused; see whether the disk, or the server it is on, is there");
+        .isEqualTo("nbd://a/b: refused; see whether the disk, or its server, is reachable");
     assertThat(Failure.of(new DeviceException(IoFailure.TIMEOUT, "nbd://a/b: silence")).text())
         .startsWith("nbd://a/b: silence; see whether the disk, ");
     assertThat(Failure.of(new DeviceException(IoFailure.BUSY, "a is in use by b; stop it")).text())

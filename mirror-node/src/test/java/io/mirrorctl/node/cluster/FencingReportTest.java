@@ -47,6 +47,7 @@ class FencingReportTest {
     life.unfenced(new Incarnation(3, 8), "the switch is off");
     assertThat(events.getLast().name()).isEqualTo("unfenced");
     assertThat(events.getLast().message())
-        .endsWith("the switch is off; once it surely writes no more: mirrorctl eject n3 --fenced");
+        .endsWith(
+            "the switch is off; once you are sure that it writes no more: mirrorctl eject n3 --fenced");
   }
 }

@@ -309,7 +309,7 @@ public final class Interlink implements Closeable {
   /** Runs a session, after the previous one. */
   private void run(LinkSession session) {
     if (!takeOver(session)) {
-      session.end("a newer connection is there");
+      session.end("a newer connection has replaced it");
       return;
     }
     ConnectionWatch.Watched right = _ -> endIfAnotherIsDue(session);
@@ -347,7 +347,7 @@ public final class Interlink implements Closeable {
     try {
       newest = session;
       while (current != null && session.equals(newest) && !closed) {
-        current.end("the other head has connected anew");
+        current.end("the other head has reconnected");
         changed.await();
       }
       if (!session.equals(newest) || closed) {
@@ -423,7 +423,7 @@ public final class Interlink implements Closeable {
       }
       watch.stop();
       if (!await(() -> threads.get() == 0, END)) {
-        LOG.log(Level.ERROR, "interlink: its threads have not ended");
+        LOG.log(Level.ERROR, "interlink: its threads did not stop in time");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();

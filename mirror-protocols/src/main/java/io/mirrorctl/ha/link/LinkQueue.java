@@ -151,7 +151,8 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    */
   void answer(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
     if (messages.get() >= MOST_WITH_ANSWERS) {
-      throw new ProtocolViolation("%d answers that it does not take".formatted(messages.get()));
+      throw new ProtocolViolation(
+          "the other head is not reading replies; %d are queued".formatted(messages.get()));
     }
     if (!closed) {
       add(new Message(encode(kind, id, content), null, messages::decrementAndGet));

@@ -118,7 +118,7 @@ record LinkTls(LinkConfig files) {
     Throwable cause = Throwables.getRootCause(e);
     if (cause instanceof CertificateExpiredException
         || cause instanceof CertificateNotYetValidException) {
-      return "its certificate is not valid today (%s); renew it, or look at the clocks"
+      return "its certificate is not valid today (%s); renew it, or check the system clocks"
           .formatted(cause.getMessage());
     }
     if (cause instanceof CertPathBuilderException || cause instanceof CertPathValidatorException) {

@@ -242,7 +242,7 @@ final class ClientConnection implements ReplyReader.Requests {
     } catch (IOException e) {
       breakOff(e);
     } catch (RuntimeException | Error e) {
-      breakOff(new IOException("sending failed in an unforeseen way: " + e, e));
+      breakOff(new IOException("sending failed unexpectedly: " + e, e));
     }
   }
 
@@ -270,7 +270,7 @@ final class ClientConnection implements ReplyReader.Requests {
     } catch (IOException e) {
       breakOff(e);
     } catch (RuntimeException | Error e) {
-      breakOff(new IOException("reading failed in an unforeseen way: " + e, e));
+      breakOff(new IOException("reading failed unexpectedly: " + e, e));
     } finally {
       try {
         end();

@@ -202,7 +202,7 @@ final class ClientSession {
         System.getLogger(NbdDevice.class.getName())
             .log(
                 System.Logger.Level.INFO,
-                "{0}: works with {1} connections, as the next one failed: {2}",
+                "{0}: continuing with {1} connections, because opening another failed: {2}",
                 setup.uri(),
                 sockets.size(),
                 Outage.words(e));

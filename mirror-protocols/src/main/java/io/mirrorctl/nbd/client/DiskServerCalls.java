@@ -53,7 +53,7 @@ final class DiskServerCalls implements RemoteSessions {
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
-      breakOff("a dead node is to be refused first: " + Outage.words(e));
+      breakOff("a dead node has to be fenced first: " + Outage.words(e));
       return Fence.BEFORE_USE;
     }
   }
@@ -61,7 +61,7 @@ final class DiskServerCalls implements RemoteSessions {
   /** See {@link FencingDevice#fenceFirst}. */
   void fenceFirst(Map<Integer, Long> nodes) {
     if (setup.owed().addNew(nodes)) {
-      breakOff("a dead node is to be refused first");
+      breakOff("a dead node has to be fenced first");
     }
   }
 

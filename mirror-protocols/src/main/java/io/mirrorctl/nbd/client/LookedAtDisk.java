@@ -66,7 +66,7 @@ final class LookedAtDisk implements BlockDevice {
   }
 
   private DeviceException readOnly() {
-    return new DeviceException(IoFailure.READ_ONLY, name + " is only looked at");
+    return new DeviceException(IoFailure.READ_ONLY, name + " is open only for probing");
   }
 
   @Override

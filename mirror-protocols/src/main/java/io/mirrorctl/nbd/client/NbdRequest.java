@@ -232,7 +232,7 @@ final class NbdRequest {
   /** Begins the list of extents. */
   void startExtents() throws ProtocolViolation {
     if (extents != null) {
-      throw new ProtocolViolation("two answers to one question for extents");
+      throw new ProtocolViolation("received two replies to one block status request");
     }
     extents = new ArrayList<>();
   }

@@ -100,7 +100,8 @@ final class OptionChannel {
     } catch (EOFException e) {
       throw new DeviceException(
           IoFailure.GONE,
-          "the server hangs up when asked for export \"%s\"; it may not have it".formatted(name),
+          "the server closed the connection when export \"%s\" was requested; it may not have it"
+              .formatted(name),
           e);
     }
     ByteBuffer sizeAndFlags = ByteBuffer.allocate(10).putLong(in.getLong()).putShort(in.getShort());
@@ -156,7 +157,7 @@ final class OptionChannel {
     byte[] data = new byte[length];
     in.get(data);
     if (type == Nbd.REP_ERR_TLS_REQD && option != Nbd.OPT_STARTTLS) {
-      throw unsupported("the server wants TLS; write nbds:// instead of nbd://");
+      throw unsupported("the server requires TLS; write nbds:// instead of nbd://");
     }
     return new Reply(type, ByteBuffer.wrap(data));
   }
@@ -171,7 +172,7 @@ final class OptionChannel {
         in.flip();
       }
       if (n < 0) {
-        throw new EOFException("the server hung up before its " + what);
+        throw new EOFException("the server closed the connection before sending its " + what);
       }
       if (n == 0) {
         socket.awaitReadable(deadline, "waiting for the server's " + what);
@@ -211,7 +212,7 @@ final class OptionChannel {
 
     void mustBeAck() throws ProtocolViolation {
       if (type != Nbd.REP_ACK) {
-        throw new ProtocolViolation("option reply %d where none belongs".formatted(type));
+        throw new ProtocolViolation("unexpected option reply %d".formatted(type));
       }
     }
 
@@ -236,7 +237,7 @@ final class OptionChannel {
     }
     if (cause instanceof CertificateExpiredException
         || cause instanceof CertificateNotYetValidException) {
-      return "its certificate is not valid today (%s); renew it, or look at the clocks"
+      return "its certificate is not valid today (%s); renew it, or check the system clocks"
           .formatted(cause.getMessage());
     }
     if (cause instanceof CertificateException

@@ -122,7 +122,7 @@ final class Outage {
   /** What went wrong, for people. */
   static String words(IOException e) {
     if (e instanceof ProtocolViolation) {
-      return "the server breaks the NBD protocol: " + e.getMessage();
+      return "the server violated the NBD protocol: " + e.getMessage();
     }
     return e.getMessage() == null ? e.getClass().getSimpleName() : e.getMessage();
   }

@@ -122,7 +122,7 @@ final class ReplyReader {
     if (magic == Nbd.STRUCTURED_REPLY_MAGIC && export.structuredReplies()) {
       return in.remaining() >= Nbd.STRUCTURED_REPLY_BYTES && chunk(in);
     }
-    throw new ProtocolViolation("no reply begins with 0x%08x".formatted(magic));
+    throw new ProtocolViolation("invalid reply magic 0x%08x".formatted(magic));
   }
 
   private boolean simpleReply(ByteBuffer in) throws IOException {
@@ -132,7 +132,8 @@ final class ReplyReader {
     lastChunk = true;
     int command = request.wireCommand();
     if (command == Nbd.CMD_READ && export.structuredReplies()) {
-      throw new ProtocolViolation("a simple reply to a read although chunks were agreed");
+      throw new ProtocolViolation(
+          "received a simple reply to a read although structured replies were negotiated");
     }
     if (error != 0) {
       refuse(error, "");
@@ -142,7 +143,7 @@ final class ReplyReader {
       sink = request.sink(0, request.length);
       expecting = Expecting.DATA;
     } else if (command == Nbd.CMD_BLOCK_STATUS) {
-      throw new ProtocolViolation("a simple reply to a question for extents");
+      throw new ProtocolViolation("received a simple reply to a block status request");
     } else {
       chunkEnds();
     }
@@ -265,7 +266,7 @@ final class ReplyReader {
 
   private boolean startExtents(int context) throws ProtocolViolation {
     if (export.allocationContext().isEmpty() || context != export.allocationContext().getAsInt()) {
-      throw new ProtocolViolation("extents of a context that was not agreed");
+      throw new ProtocolViolation("received extents for a context that was not negotiated");
     }
     request.startExtents();
     extentsLeft = (chunkLength - 4) / EXTENT_BYTES;
@@ -278,7 +279,7 @@ final class ReplyReader {
     long length = Integer.toUnsignedLong(in.getInt());
     int state = in.getInt();
     if (length == 0 || extentsEnd >= request.length) {
-      throw new ProtocolViolation("extents that are empty or lie behind the range asked for");
+      throw new ProtocolViolation("received extents that are empty or beyond the requested range");
     }
     // the last one may reach over the end of the range
     long inside = Math.min(length, request.length - extentsEnd);

@@ -60,7 +60,7 @@ final class RequestSlots {
   NbdRequest find(long cookie) throws ProtocolViolation {
     int slot = slot(cookie);
     if (requests[slot] == null || cookies[slot] != cookie) {
-      throw new ProtocolViolation("a reply to no request of ours");
+      throw new ProtocolViolation("received a reply to an unknown request");
     }
     return requests[slot];
   }

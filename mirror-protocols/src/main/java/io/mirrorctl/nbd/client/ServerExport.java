@@ -158,8 +158,8 @@ record ServerExport(
     if (!readOnly && has(Nbd.FLAG_READ_ONLY)) {
       throw new DeviceException(
           IoFailure.READ_ONLY,
-          "the export is read-only; let it be written where it is served (an array that is a LUN:"
-              + " mirrorctl target unmap)");
+          "the export is read-only; make it writable on its server (if the array is a"
+              + " LUN, use mirrorctl target unmap)");
     }
     if (!readOnly && !has(Nbd.FLAG_SEND_FLUSH)) {
       throw new DeviceException(
@@ -184,7 +184,7 @@ record ServerExport(
     if (now.blockSizes.minimum() > blockSizes.minimum()
         || now.blockSizes.maximum() < blockSizes.maximum()) {
       return Optional.of(
-          "the export takes requests of %d to %d bytes now and took %d to %d"
+          "the export now accepts requests of %d to %d bytes, but previously accepted %d to %d"
               .formatted(
                   now.blockSizes.minimum(),
                   now.blockSizes.maximum(),
@@ -195,7 +195,8 @@ record ServerExport(
       return Optional.of("the server no longer offers " + Nbd.CONTEXT_BASE_ALLOCATION);
     }
     if (storage.isPresent() && now.storage.isEmpty()) {
-      return Optional.of("the server no longer knows its clients, and could not refuse dead ones");
+      return Optional.of(
+          "the server no longer identifies its clients, so it cannot fence dead nodes");
     }
     for (Capability capability : Capability.values()) {
       if (has(capability.flag) && !now.has(capability.flag)) {

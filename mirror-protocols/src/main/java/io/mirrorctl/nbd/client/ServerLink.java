@@ -48,8 +48,8 @@ final class ServerLink {
   private static final Failure LOSS =
       new Failure(
           IoFailure.VOLATILE_LOSS,
-          "the connection was lost after the server had answered writes that were not flushed;"
-              + " it may have lost them");
+          "the connection was lost after the server had acknowledged writes that were"
+              + " not flushed; it may have lost them");
 
   private static final Failure SHARED_LOSS =
       new Failure(
@@ -397,7 +397,7 @@ final class ServerLink {
       parked.fail(CLOSED);
       return false;
     }
-    log(Level.WARNING, "connection lost, requests under way: " + left.size());
+    log(Level.WARNING, "connection lost; requests in flight: " + left.size());
     if (storage.isEmpty() && setup.config().node().isPresent()) {
       lost(SHARED_LOSS.by(ended.reason()));
     } else if (storage.isEmpty() && unflushed.exist()) {
@@ -425,7 +425,7 @@ final class ServerLink {
       } catch (RuntimeException | OutOfMemoryError e) {
         // no thread or memory now, or a bug; the members of an array must not hang on it
         backoff.failed();
-        attemptFailed(new IOException("connecting failed in an unforeseen way: " + e, e), true);
+        attemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
       }
     }
     return null;

@@ -108,10 +108,11 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
       if (late) {
         LOG.log(Level.WARNING, "nbd {0}: closed, the handshake took too long", peer);
       } else if (!closed) {
-        LOG.log(Level.DEBUG, "nbd {0}: connection lost in the handshake: {1}", peer, e.toString());
+        LOG.log(
+            Level.DEBUG, "nbd {0}: connection lost during the handshake: {1}", peer, e.toString());
       }
     } catch (InterruptedException e) {
-      LOG.log(Level.DEBUG, "nbd {0}: interrupted in the handshake", peer);
+      LOG.log(Level.DEBUG, "nbd {0}: interrupted during the handshake", peer);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, "nbd " + peer, e);
     }
@@ -122,7 +123,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     }
     if (begun != null) {
       // admitted, and gone before it knew
-      begun.cut("connection lost in the handshake", Level.DEBUG);
+      begun.cut("connection lost during the handshake", Level.DEBUG);
       return true;
     }
     refuse();

@@ -185,7 +185,7 @@ final class Export {
         continue; // another client, which resends only its own requests
       }
       if (candidate.replaces(session)) {
-        session.cut("closed, its client has come back by another connection", Level.INFO);
+        session.cut("closed, its client has reconnected", Level.INFO);
       }
       if (session.isEnding()) {
         if (session.isChanging()) {

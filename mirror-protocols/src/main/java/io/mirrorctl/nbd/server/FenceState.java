@@ -92,7 +92,7 @@ final class FenceState {
 
   private IOException notOurs(String why) {
     return new IOException(
-        "%s cannot be used, and with it whom this disk was told to refuse is not known: %s; restore"
+        "%s cannot be used, so it is not known which nodes are fenced from this disk: %s; restore"
                 .formatted(file, why)
             + " it, or remove it once every node that may have the disk open has been restarted");
   }

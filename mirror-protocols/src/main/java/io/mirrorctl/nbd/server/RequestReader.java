@@ -124,7 +124,7 @@ final class RequestReader {
     int magic = header.getInt();
     boolean extended = headers == Headers.EXTENDED;
     if (magic != magic()) {
-      throw new ProtocolViolation("0x%08x where a request should begin".formatted(magic));
+      throw new ProtocolViolation("invalid request magic 0x%08x".formatted(magic));
     }
     long payload = payload(header, begin);
     int flags = Short.toUnsignedInt(header.getShort());

@@ -83,12 +83,12 @@ final class ServerTls {
         context = read();
         LOG.log(
             Level.INFO,
-            "{0} and its key have changed, and are in use now",
+            "{0} and its key have changed and were reloaded",
             settings.certificates().orElseThrow());
       } catch (IOException e) {
         LOG.log(
             Level.WARNING,
-            "{0}; NBD clients are still shown the certificate from before",
+            "{0}; the previous certificate remains in use for NBD clients",
             e.getMessage());
       }
     }

@@ -124,7 +124,7 @@ class DryRunTest {
     assertThat(would("grow", "m", "--size", "1M", "--force"))
         .contains("m would have 1 MiB instead");
     done("add", "m", next);
-    assertThat(would("remove", "m", next)).contains(next + " would be let go of");
+    assertThat(would("remove", "m", next)).contains(next + " would be removed from the array");
     assertThat(rig.run("remove", "m", next, "--dry-run", "--json").json().get("would").asString())
         .startsWith(next.toString());
   }

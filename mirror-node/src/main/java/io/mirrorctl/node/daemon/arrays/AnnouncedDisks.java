@@ -167,7 +167,7 @@ public final class AnnouncedDisks {
               .findFirst()
               .orElseThrow(() ->
                   ArrayException.failed(
-                      "%s has the device UUID %s; being added to %s is %s"
+                      "%s has the device UUID %s, but the disk being added to %s has %s"
                           .formatted(
                               disk,
                               MdUuid.format(found),

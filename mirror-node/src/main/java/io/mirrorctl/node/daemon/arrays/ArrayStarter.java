@@ -94,7 +94,8 @@ public final class ArrayStarter {
       if (request.coherent()) {
         throw new CommandException(
             ExitCode.USAGE,
-            "%s: --coherent orders the requests of several nodes, but this array is for this node alone; leave it out"
+            ("%s: --coherent serializes the requests of several nodes, but this array is"
+                    + " not clustered; omit the option")
                 .formatted(request.array()));
       }
       DeviceAccess access =
@@ -172,7 +173,8 @@ public final class ArrayStarter {
     if (request.readOnly()) {
       throw new CommandException(
           ExitCode.USAGE,
-          "%s: a shared array cannot be assembled read-only; to only look at it use a node without --cluster"
+          ("%s: a clustered array cannot be assembled read-only; to inspect it, use a"
+                  + " node without --cluster")
               .formatted(request.array()));
     }
     ClusterNode joined = in.node();

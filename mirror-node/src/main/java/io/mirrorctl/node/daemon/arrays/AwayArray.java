@@ -54,7 +54,7 @@ public record AwayArray(
 
   String text() {
     return pathLost
-        ? "%s is not in use here until its disks answer again, which assemble tries at once: %s"
+        ? "%s is not in use here until its disks answer again, which you can check now with assemble: %s"
             .formatted(name(), reason)
         : "%s is not in use here until this node is back in its cluster: %s"
             .formatted(name(), reason);

@@ -63,7 +63,8 @@ public abstract class LastingDevice implements BlockDevice {
       if (unflushed.tellsLoss(begun)) {
         throw new DeviceException(
             IoFailure.VOLATILE_LOSS,
-            "%s was out of use since the last flush, and what was written before may not last; write it again"
+            ("%s went offline after the last flush, so unflushed writes may have been"
+                    + " lost; repeat them")
                 .formatted(name()));
       }
       array.clients().flush();
@@ -213,7 +214,7 @@ public abstract class LastingDevice implements BlockDevice {
       if (now != last) {
         if (!now.uuid().equals(last.uuid())) {
           throw ArrayException.failed(
-              "%s is another array now than when it was asked for; ask the node for it again"
+              "the name %s now refers to another array; request it from the node again"
                   .formatted(name()));
         }
         last = now;

@@ -157,7 +157,9 @@ public final class LunClaims {
     }
     return new CommandException(
         ExitCode.PROTECTED,
-        "%s can be written to by NBD clients that are connected (%s), and they know nothing of what initiators reserve; disconnect them%s, or let both write with --shared-with-nbd"
+        ("%s can be written to by NBD clients that are connected (%s), and those clients"
+                + " ignore SCSI reservations; disconnect them%s, or let both write with"
+                + " --shared-with-nbd")
             .formatted(name, String.join(", ", writers), attached));
   }
 

@@ -58,7 +58,8 @@ final class Namesakes {
       write(records(node), node.self());
       look();
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "other nodes do not know of this one''s arrays: {0}", e.getMessage());
+      LOG.log(
+          Level.DEBUG, "cannot publish the list of arrays to the other nodes: {0}", e.getMessage());
     }
   }
 
@@ -77,7 +78,8 @@ final class Namesakes {
         try {
           look(membership.node());
         } catch (IOException e) { // out of the cluster: it looks when an array is back
-          LOG.log(Level.DEBUG, "other nodes'' arrays are not known: {0}", e.getMessage());
+          LOG.log(
+              Level.DEBUG, "cannot read the array lists of the other nodes: {0}", e.getMessage());
         }
       });
     }
@@ -151,7 +153,9 @@ final class Namesakes {
         nodes.isEmpty()
             ? Optional.empty()
             : Optional.of(
-                "another array has this name on %s: clients that change nodes find other data there; stop one of the two, and assemble it under another name"
+                ("another array has this name on %s: clients that fail over would see"
+                        + " different data; stop one of the two arrays and assemble it under"
+                        + " another name")
                     .formatted(nodes));
     if (array.namesake(notice) && notice.isPresent()) {
       LOG.log(Level.WARNING, "{0}: {1}", array.name(), notice.get());

@@ -68,7 +68,8 @@ public final class NextStart {
       var _ = underWay.awaitAdvanceInterruptibly(underWay.arrive(), SECONDS, TimeUnit.SECONDS);
     } catch (TimeoutException e) {
       LOG.log(
-          Level.WARNING, "what disks the arrays have may not be written down: it takes too long");
+          Level.WARNING,
+          "timed out while recording the disks of the arrays; the record may be out of date");
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }

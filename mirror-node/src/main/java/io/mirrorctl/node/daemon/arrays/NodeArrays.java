@@ -473,7 +473,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     } catch (IOException e) {
       LOG.log(Level.INFO, "{0}: {1}", array.name(), e.getMessage());
     } catch (RuntimeException e) {
-      LOG.log(Level.ERROR, "stopping " + array.name() + " failed by a bug", e);
+      LOG.log(Level.ERROR, "stopping " + array.name() + " failed because of a bug", e);
     }
     away.put(gone.name(), gone);
     running.remove(array.name());

@@ -105,7 +105,7 @@ public final class Scans {
           .ifPresent(reason -> {
             LOG.log(
                 Level.WARNING,
-                "{0} is not in use yet, and is tried again: {1}",
+                "{0} is not in use yet; assembly will be retried: {1}",
                 array.name(),
                 reason);
             missing.put(array.name(), new Missing(reason));
@@ -173,7 +173,7 @@ public final class Scans {
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}", e.getMessage());
     } catch (RuntimeException e) {
-      LOG.log(Level.ERROR, "looking for arrays failed by a bug", e);
+      LOG.log(Level.ERROR, "scanning for arrays failed because of a bug", e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return;

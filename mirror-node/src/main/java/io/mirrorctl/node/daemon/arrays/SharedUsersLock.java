@@ -164,7 +164,9 @@ final class SharedUsersLock implements WriterLock {
     List<String> nodes = List.of();
     while (nodes.isEmpty() && !isKeptSoon()) {
       if (array.isOver() || env.ticker().read() - began >= FOR_CLUSTER.toNanos()) {
-        throw new IOException("the cluster is slow to tell whether NBD clients write; try again");
+        throw new IOException(
+            "timed out while checking whether NBD clients in the cluster have write"
+                + " access; try again");
       }
       nodes = nodesWithWriters(); // none if they have just let go
     }

@@ -70,7 +70,8 @@ record ChecksumChanges(SlotNames slots) {
     Optional<Checksums.Verify> now = now(array);
     if (request.verifyReads().isPresent() && array.status().bitmapKind() == BitmapKind.CLUSTERED) {
       throw ArrayException.failed(
-          "reads of a clustered array are not verified, so leave out --verify-reads; mirrorctl check %s --mend finds and mends wrong data"
+          ("reads of a clustered array are not verified, so omit --verify-reads;"
+                  + " mirrorctl check %s --mend finds and repairs incorrect data")
               .formatted(array.name()));
     }
     if (request.on().isEmpty() && now.isEmpty()) {
@@ -97,7 +98,8 @@ record ChecksumChanges(SlotNames slots) {
             .collect(joining(", "));
     if (!others.isEmpty()) {
       throw ArrayException.failed(
-          "%s only while no other node has it in use, and these have: %s; stop it there first, and assemble it again afterwards"
+          ("%s only while no other node has it in use, but it is running on %s; stop it"
+                  + " there first, and assemble it again afterwards")
               .formatted(what, others));
     }
   }

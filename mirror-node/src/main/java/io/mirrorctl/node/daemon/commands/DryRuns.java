@@ -63,7 +63,7 @@ record DryRuns(NodeArrays arrays) {
 
   private static String others(NodeArray array) {
     return array.shared().isPresent()
-        ? "; the other nodes, which have to find it too, were not asked"
+        ? "; whether the other nodes can find the disk was not checked"
         : "";
   }
 
@@ -81,7 +81,7 @@ record DryRuns(NodeArrays arrays) {
 
   String remove(NodeArray array, NodeRequest.Remove request) throws IOException {
     dryRun(array).remove(request.disk());
-    return "%s would be let go of and closed".formatted(request.disk());
+    return "%s would be removed from the array and closed".formatted(request.disk());
   }
 
   String grow(NodeArray array, NodeRequest.Grow request) throws IOException {
@@ -130,7 +130,7 @@ record DryRuns(NodeArrays arrays) {
                                 .collect(joining(", ")))));
     if (victim.name().equals(members.self())) {
       throw ArrayException.failed(
-          "node %s cannot eject itself; leave does what it can".formatted(victim.name()));
+          "node %s cannot eject itself; use mirrorctl leave instead".formatted(victim.name()));
     }
     String slots =
         victim.slots().stream()
@@ -145,10 +145,10 @@ record DryRuns(NodeArrays arrays) {
             slots.isEmpty()
                 ? "it shares no array with this node"
                 : slots
-                    + " would be taken over when its lease is over"
+                    + " would be taken over when its lease expires"
                     + (request.fenced()
                         ? ""
-                        : " and the fence command, if there is one, says yes"));
+                        : " and the fence command, if there is one, succeeds"));
   }
 
   private static boolean isMeant(NodeRequest.Eject request, String name, int number) {

@@ -139,7 +139,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     }
     if (status.degraded()) {
       throw ArrayException.failed(
-          array.name() + " is degraded and nothing is filling the gap; add a disk");
+          array.name() + " is degraded and no rebuild is in progress; add a disk");
     }
     return until == NodeRequest.Wait.Until.IN_SYNC;
   }
@@ -158,7 +158,8 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     if (!covered && status.readOnly()) {
       throw ArrayException.failed(
           array.name()
-              + " was assembled read-only, so no checksums are made; stop it and assemble it without --readonly");
+              + " was assembled read-only, so checksums cannot be computed; stop it"
+              + " and assemble it without --readonly");
     }
     return covered;
   }

@@ -44,7 +44,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
     private static final long serialVersionUID = 1L;
 
     ClientGone(IOException cause) {
-      super("the client went away: " + cause.getMessage(), cause);
+      super("the client disconnected: " + cause.getMessage(), cause);
     }
   }
 
@@ -73,7 +73,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
       return;
     } catch (IOException | RuntimeException | AssertionError e) {
       if (!(e instanceof IOException)) {
-        LOG.log(Level.ERROR, "a request ended by a bug", e);
+        LOG.log(Level.ERROR, "a request failed because of a bug", e);
       }
       Failure failure = Failure.of(e);
       reply = new NodeReply.Failed(failure.text(), failure.code().code());
@@ -91,7 +91,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   private NodeRequest<?> readRequest() throws IOException {
     NodeRequest<?> request = ControlJson.MAPPER.readValue(readLine(), NodeRequest.class);
     if (request == null) {
-      throw new CommandException(ExitCode.USAGE, "a request is an object, not null");
+      throw new CommandException(ExitCode.USAGE, "a request must be an object, not null");
     }
     return request;
   }
@@ -108,7 +108,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
               "a request is longer than %d bytes".formatted(ControlJson.MAX_REQUEST_BYTES));
         }
         if (client.read(line) < 0) {
-          throw new IOException("a client went away without a whole request");
+          throw new IOException("a client disconnected before sending a complete request");
         }
         end = lineEnd(line, from);
       }

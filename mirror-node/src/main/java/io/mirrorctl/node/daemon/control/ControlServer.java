@@ -93,7 +93,10 @@ public final class ControlServer implements Closeable {
     }
     boolean full = connections.size() >= MOST_CLIENTS;
     if (full) {
-      LOG.log(Level.WARNING, "control socket: refused a client, {0} are there", MOST_CLIENTS);
+      LOG.log(
+          Level.WARNING,
+          "control socket: refused a client because {0} are already connected",
+          MOST_CLIENTS);
       if (connections.size() >= MOST_CLIENTS + MOST_TURNED_AWAY) {
         client.close();
         return;
@@ -123,7 +126,8 @@ public final class ControlServer implements Closeable {
 
   private static Object refuse(NodeRequest<?> request, Listener listener) throws IOException {
     throw ArrayException.failed(
-        "the node serves %d commands already, and no more at a time; try again when some have ended"
+        ("the node is already running its limit of %d commands at a time; try again when"
+                + " some have finished")
             .formatted(MOST_CLIENTS));
   }
 

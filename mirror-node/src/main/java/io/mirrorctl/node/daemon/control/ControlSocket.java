@@ -73,7 +73,8 @@ public final class ControlSocket implements Closeable {
       throw new UncheckedIOException(
           new CommandException(
               ExitCode.USAGE,
-              "there is no default control socket: this user has no home; name one with --socket or MIRRORCTL_SOCKET, or set HOME"));
+              "there is no default control socket: this user has no home directory;"
+                  + " specify a socket with --socket or MIRRORCTL_SOCKET, or set HOME"));
     }
     return home.resolve(".mirrorctl").resolve("node.sock");
   }
@@ -134,7 +135,8 @@ public final class ControlSocket implements Closeable {
     if (path.toString().getBytes(UTF_8).length > LONGEST_PATH) {
       throw new CommandException(
           ExitCode.USAGE,
-          "control socket %s: its path is longer than the %d bytes the kernel takes; name a shorter one with --socket"
+          ("control socket %s: its path is longer than the kernel limit of %d bytes;"
+                  + " specify a shorter one with --socket")
               .formatted(path, LONGEST_PATH));
     }
   }
@@ -163,7 +165,8 @@ public final class ControlSocket implements Closeable {
         .isOther()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "control socket %s: there is something there that is not a socket; remove it or name another path with --socket"
+          ("control socket %s: the path exists but is not a socket; remove it or specify"
+                  + " another path with --socket")
               .formatted(path));
     }
     Files.delete(path);

@@ -46,7 +46,8 @@ public final class NodeClient {
 
     NodeEnded(Path socket) {
       super(
-          "the node at %s ended, or dropped this client, before it answered; see in its log why, and whether it did what it was asked"
+          ("the node at %s exited or closed the connection before it replied; check its"
+                  + " log for the reason, and to see whether the command took effect")
               .formatted(socket));
     }
   }
@@ -91,7 +92,7 @@ public final class NodeClient {
       }
     } catch (JacksonException e) {
       throw new IOException(
-          "the node at %s answers in a way this release does not understand: %s"
+          "the node at %s sent a reply that this release does not understand: %s"
               .formatted(socket, e.getOriginalMessage()),
           e);
     } catch (SocketException e) { // something of the request lay unread
@@ -146,7 +147,7 @@ public final class NodeClient {
   private static byte[] line(NodeRequest<?> request) throws CommandException {
     byte[] line = (ControlJson.MAPPER.writeValueAsString(request) + "\n").getBytes(UTF_8);
     if (line.length > ControlJson.MAX_REQUEST_BYTES) {
-      throw new CommandException(ExitCode.USAGE, "the names of the disks are too long together");
+      throw new CommandException(ExitCode.USAGE, "the list of disk names is too long");
     }
     return line;
   }

@@ -198,7 +198,8 @@ public final class DiskSearch {
     if (found.size() > 1) {
       LOG.log(
           Level.WARNING,
-          "{0} all have the device UUID {1}, so none of them is taken for it; leave the copies out of the disks to look at",
+          "{0} all have the device UUID {1}, so none of them is used; exclude the"
+              + " copies from the disks to scan",
           String.join(", ", found),
           MdUuid.format(device));
       return Optional.empty();
@@ -273,11 +274,11 @@ public final class DiskSearch {
       Optional<String> owner = judged ? LaterOwner.find(device, metadata) : Optional.empty();
       if (owner.isPresent()) {
         return new Sight.LeftOut(
-            "%s: it has %s, which may be younger than its md superblock; %s"
+            "%s: it has %s, which may be newer than its md superblock; %s"
                 .formatted(
                     disk,
                     owner.get(),
-                    "if the array is what counts, assemble NAME DISK... --force takes it"));
+                    "to use it as an array member anyway, run assemble NAME DISK... --force"));
       }
       return switch (metadata.superblock()) {
         case SuperblockRead.Valid(Superblock superblock) ->
@@ -290,7 +291,8 @@ public final class DiskSearch {
                     traces(device, metadata)),
                 metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt);
         case SuperblockRead.Absent absent ->
-            new Sight.Stranger("%s is no member of an array: %s".formatted(disk, absent.reason()));
+            new Sight.Stranger(
+                "%s is not a member of an array: %s".formatted(disk, absent.reason()));
         case SuperblockRead.Corrupt corrupt ->
             new Sight.Stranger(
                 "%s has a damaged superblock: %s is %s, expected %s"

@@ -110,7 +110,8 @@ public final class Disks {
         device.close();
         throw new CommandException(
             ExitCode.PROTECTED,
-            "%s: its server cannot keep dead nodes out, as --fence reservations asks for; use mirrorctl serve-disk there"
+            ("%s: its server cannot fence dead nodes, which --fence reservations"
+                    + " requires; export the disk with mirrorctl serve-disk")
                 .formatted(disk));
       }
       return device;
@@ -148,7 +149,8 @@ public final class Disks {
       return Path.of(disk);
     } catch (InvalidPathException e) {
       throw new IOException(
-          "%s has characters that the locale of this process does not know; start it with LC_ALL=C.UTF-8"
+          ("%s contains characters that the current locale cannot represent; start the"
+                  + " process with LC_ALL=C.UTF-8")
               .formatted(disk),
           e);
     }
@@ -172,7 +174,8 @@ public final class Disks {
     if (minimum > LARGEST_MINIMUM) {
       device.close();
       throw new IOException(
-          "%s: its server takes no request below %d bytes, and md writes %d; let the server take those (nbdkit: --filter=blocksize)"
+          ("%s: its server accepts no request below %d bytes, but md writes blocks of"
+                  + " %d; configure the server to accept them (nbdkit: --filter=blocksize)")
               .formatted(disk, minimum, LARGEST_MINIMUM));
     }
     return device;

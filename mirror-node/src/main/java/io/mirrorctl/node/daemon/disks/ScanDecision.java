@@ -139,7 +139,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
             name,
             uuid,
             new Verdict.Missing(
-                "another array has that name, too: %s; say which is meant: %s, or by its uuid in the configuration file"
+                ("another array has the same name: %s; select one with %s, or by its"
+                        + " uuid in the configuration file")
                     .formatted(
                         String.join(", ", others),
                         command(
@@ -164,7 +165,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     }
     if (!ArrayNames.isOne(name)) {
       return new Verdict.Missing(
-          "the name in its superblocks cannot be one here; give it one in the configuration file, by its uuid");
+          "the name in its superblocks is not a valid array name; list the array by its"
+              + " uuid in the configuration file and name it there");
     }
     return new Verdict.Start(new NodeRequest.Assemble(name, disks, false, false, false, false));
   }

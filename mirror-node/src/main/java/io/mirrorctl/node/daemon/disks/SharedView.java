@@ -38,7 +38,9 @@ public final class SharedView {
     if (!isPromised(disk)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%s: its server does not promise that all connections see the same data, so another node could read what is out of date; use mirrorctl serve-disk there, or if the server is known to do so, name the disk '%s', or give --force"
+          ("%s: its server does not guarantee that all connections see the same data, so"
+                  + " another node could read stale data; use mirrorctl serve-disk there or, if"
+                  + " you know that the server is consistent, name the disk '%s' or use --force")
               .formatted(disk.name(), NbdUri.parse(disk.name()).withMultiConn()));
     }
   }

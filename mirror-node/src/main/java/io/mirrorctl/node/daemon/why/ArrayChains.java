@@ -70,7 +70,8 @@ final class ArrayChains {
         .by(node.self())
         .since(disk.millis())
         .advising(
-            "mirrorctl confirm %s DISK says where it is, by its device UUID %s, and mirrorctl confirm %s --missing that it is not here"
+            ("run mirrorctl confirm %s DISK with the disk that has the device UUID %s,"
+                    + " or mirrorctl confirm %s --missing if this node cannot reach it")
                 .formatted(array.name(), disk.deviceUuid(), array.name()));
   }
 
@@ -131,11 +132,11 @@ final class ArrayChains {
     return switch (wait) {
       case ArrayWait.Held held -> held(held);
       case ArrayWait.Suspended(int slot, int requests, long millis) ->
-          of(slot, first(requests, "write", "writes"), "%s to have copied where they go", millis);
+          of(slot, first(requests, "write", "writes"), "%s to finish copying that range", millis);
       case ArrayWait.Unrecorded(var disks, long millis) ->
           Waiter.of(
                   "what is written now",
-                  "the other disks to tell that %s failed".formatted(String.join(", ", disks)))
+                  "the other disks to record that %s failed".formatted(String.join(", ", disks)))
               .since(millis)
               .because(ownWaits());
       case ArrayWait.OtherDisk(String disk, String found, long millis) ->
@@ -145,11 +146,11 @@ final class ArrayChains {
               .by(disk)
               .since(millis)
               .advising(
-                  "serve the right disk there; without it the array goes on by mirrorctl fail %s %s"
+                  ("export the correct disk at that address; to continue without it, run"
+                          + " mirrorctl fail %s %s")
                       .formatted(array.name(), ShellWord.of(disk)));
       case ArrayWait.PagesUnderWay(int requests, long millis) ->
-          Waiter.of(
-                  first(requests, "write", "writes"), "pages of the bitmap to be on all its disks")
+          Waiter.of(first(requests, "write", "writes"), "bitmap pages to be written to all disks")
               .since(millis)
               .because(silentDisks());
     };
@@ -179,9 +180,7 @@ final class ArrayChains {
     List<Waiter> because = new ArrayList<>();
     if (held.inFlight() > 0) {
       because.add(
-          Waiter.of(
-                  "the change",
-                  "what is under way at the disks to return, in number " + held.inFlight())
+          Waiter.of("the change", "disk requests to complete; in flight: " + held.inFlight())
               .since(held.millis())
               .because(silentDisks()));
     }
@@ -205,7 +204,8 @@ final class ArrayChains {
                 .by(disk.name())
                 .atLeast(disk.requests().atLeastMillis())
                 .advising(
-                    "see whether the disk still works; without it the array goes on by mirrorctl fail %s %s"
+                    ("see whether the disk still works; to continue without it, run"
+                            + " mirrorctl fail %s %s")
                         .formatted(array.name(), ShellWord.of(disk.name()))))
         .toList();
   }
@@ -220,8 +220,7 @@ final class ArrayChains {
     node.peer(left.node()).ifPresent(because::add);
     because.addAll(ownWaits());
     return Waiter.of(
-            "slot %d of %s".formatted(left.slot(), left.node()),
-            "a node to take over what is in it")
+            "slot %d of %s".formatted(left.slot(), left.node()), "a node to take over its bitmap")
         .atLeast(left.atLeastMillis())
         .because(because);
   }
@@ -288,7 +287,7 @@ final class ArrayChains {
 
   private String meaning(String resource) {
     if (resource.equals(TOKEN)) {
-      return "its turn to change the array or to tell the others something";
+      return "its turn to change the array or to broadcast a message";
     }
     if (resource.equals("resync")) {
       return "its turn to copy between members";

@@ -82,7 +82,7 @@ public final class Insight implements AutoCloseable {
     try {
       lookAtAll();
     } catch (RuntimeException e) {
-      LOG.log(Level.ERROR, "looking how long things last failed by a bug", e);
+      LOG.log(Level.ERROR, "checking for long waits failed because of a bug", e);
     }
   }
 
@@ -251,7 +251,8 @@ public final class Insight implements AutoCloseable {
         .shared()
         .orElseThrow(() ->
             ArrayException.failed(
-                "%s has no locks: it is this node's own; only arrays with a clustered bitmap are shared"
+                ("%s has no locks: it is local to this node; only arrays with a"
+                        + " clustered bitmap are shared")
                     .formatted(name)));
   }
 }

@@ -33,7 +33,8 @@ record NodeChains(WaitSources seen) {
         .ifPresent(why ->
             found.add(
                 Waiter.of(self(), "its own part in the cluster to answer: " + why)
-                    .advising("its log may say more; if it stays so, start the node again")));
+                    .advising(
+                        "check its log for details; if the problem persists, restart the node")));
     seen.cluster()
         .ifPresent(cluster -> {
           cluster.out().map(out -> out(cluster, out)).ifPresent(found::add);
@@ -55,9 +56,9 @@ record NodeChains(WaitSources seen) {
             .since(out.millis());
     return waiter.advising(
         out.returns()
-            ? "see whether ZooKeeper is up and this host reaches it; the node tries again and again, and"
-                + " logs what is in the way"
-            : "start the node again to have it back");
+            ? "check that ZooKeeper is up and reachable from this host; the node"
+                + " keeps retrying and logs why it cannot rejoin"
+            : "restart the node to rejoin the cluster");
   }
 
   /** I/O that is held on this node, with the reason. */
@@ -70,12 +71,12 @@ record NodeChains(WaitSources seen) {
           return switch (hold.cause()) {
             case LEASE ->
                 waiter.advising(
-                    "see whether ZooKeeper is up and this host reaches it; if the session ends"
-                        + " meanwhile the node halts, and comes back by itself");
+                    "check that ZooKeeper is up and reachable from this host; if the"
+                        + " session expires, the node halts and later rejoins automatically");
             case REGROUP ->
                 waiter
                     .because(dying(cluster))
-                    .advising("nodes that do not keep up are put out by the others");
+                    .advising("nodes that do not respond in time are ejected by the others");
             case JOINING, LEAVING -> waiter;
           };
         });
@@ -85,8 +86,8 @@ record NodeChains(WaitSources seen) {
     return switch (hold.cause()) {
       case LEASE -> "ZooKeeper at %s to renew its lease".formatted(cluster.zookeeper());
       case REGROUP -> "the nodes to agree on who is there";
-      case JOINING -> "the node to be let into the cluster";
-      case LEAVING -> "the node to have left the cluster";
+      case JOINING -> "the node to join the cluster";
+      case LEAVING -> "the node to leave the cluster";
     };
   }
 
@@ -98,7 +99,8 @@ record NodeChains(WaitSources seen) {
             Waiter.of(self(), "ZooKeeper at %s to answer".formatted(cluster.zookeeper()))
                 .atLeast(lease.sinceRenewalMillis())
                 .advising(
-                    "see whether it is up and this host reaches it; I/O of shared arrays goes on for %d ms more"
+                    ("check that it is up and reachable from this host; I/O of clustered"
+                            + " arrays continues for another %d ms")
                         .formatted(lease.leftMillis())));
   }
 
@@ -132,7 +134,7 @@ record NodeChains(WaitSources seen) {
   private static Optional<Waiter> silent(ClusterLook.Peer peer) {
     return peer.isSilent()
         ? Optional.of(
-            Waiter.of("the cluster", "a sign of life of " + peer.name())
+            Waiter.of("the cluster", "a heartbeat from " + peer.name())
                 .by(peer.name())
                 .since(peer.silentMillis())
                 .advising(

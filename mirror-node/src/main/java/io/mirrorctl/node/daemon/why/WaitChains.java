@@ -92,10 +92,12 @@ final class WaitChains {
         .map(disk ->
             Waiter.of(
                     seen.self(),
-                    "disk %s to answer old writes, which could still change it".formatted(disk))
+                    "disk %s to complete earlier writes, which could still change it"
+                        .formatted(disk))
                 .by(disk)
                 .advising(
-                    "they end when the disk is detached from this host; if they do not in 2 minutes, the node halts"))
+                    "detaching the disk from this host ends them; if they do not end in"
+                        + " 2 minutes, the node halts"))
         .ifPresent(reasons::add);
     reasons.addAll(node.trouble());
     return reasons;
@@ -110,10 +112,12 @@ final class WaitChains {
       case HALTED -> timed.because(node.trouble());
       case PATH_LOST ->
           timed.advising(
-              "its disks are tried again and again, and other nodes may have it in use; mirrorctl"
-                  + " assemble tries at once, with --run also without a disk that is gone for good");
+              "the node keeps retrying its disks, and other nodes may have it in use;"
+                  + " run mirrorctl assemble to retry immediately, with --run if a disk is"
+                  + " permanently lost");
       case NEVER_IN_USE ->
-          timed.advising("it is tried again and again; mirrorctl assemble --scan does so at once");
+          timed.advising(
+              "the node keeps retrying; run mirrorctl assemble --scan to retry immediately");
     };
   }
 }

@@ -128,7 +128,7 @@ class InterruptedStartTest {
       assertThatThrownBy(() -> Node.start(starts, clock.env(), meanwhile).close())
           .isInstanceOf(IOException.class)
           .hasMessageContainingAll("an operator asked for it", "has ended, so start it again")
-          .hasMessageNotContaining("come back");
+          .hasMessageNotContainingAny("come back", "trying to rejoin");
       assertThat(ejections).hasValue(TIMES);
     }
   }

@@ -175,7 +175,7 @@ class WaitChainsTest {
             "the first of 3 requests of clients < an answer >=11000",
             "  the first of 3 requests < the end of a change of the members [n2] 12000",
             "    n2 < the answer of n3 to a message [n3] 11900",
-            "      the cluster < a sign of life of n3 [n3] 12500");
+            "      the cluster < a heartbeat from n3 [n3] 12500");
   }
 
   @Test
@@ -194,7 +194,7 @@ class WaitChainsTest {
     assertThat(told)
         .containsExactly(
             "the command fail m /b < n1 to carry it out 4100",
-            "  n1 < its turn to change the array or to tell the others something [n2] 4000",
+            "  n1 < its turn to change the array or to broadcast a message [n2] 4000",
             "the command remove m /b < n1 to carry it out 2000",
             "  this one < the command before it: fail m /b 2000");
   }
@@ -277,9 +277,9 @@ class WaitChainsTest {
                     Optional.of(cluster(Optional.empty(), LEASE, N3)),
                     array(0, List.of(), Optional.of(shared)))))
         .containsExactly(
-            "slot 1 of n2 < a node to take over what is in it >=5000",
+            "slot 1 of n2 < a node to take over its bitmap >=5000",
             "  n1 < another attempt to take it over: disk x is away >=5000",
-            "  n1 < its turn to change the array or to tell the others something [n3] 3000");
+            "  n1 < its turn to change the array or to broadcast a message [n3] 3000");
   }
 
   @Test
@@ -302,7 +302,7 @@ class WaitChainsTest {
     assertThat(told(sources(Optional.empty(), array)))
         .containsExactly(
             "the first of 2 requests of clients < an answer >=7000",
-            "  the first of 2 writes < pages of the bitmap to be on all its disks 7500",
+            "  the first of 2 writes < bitmap pages to be written to all disks 7500",
             "    the first of 4 requests < disk /b to answer [/b] >=7400");
     assertThat(told.getFirst().because().getFirst().because().getFirst().advice().orElseThrow())
         .contains("mirrorctl fail m /b");
@@ -340,7 +340,7 @@ class WaitChainsTest {
                         Optional.of(shared(granted("bitmap0001", 1, "PW")))))))
         .containsExactly(
             "the first of 3 requests of clients < an answer >=2000",
-            "  the first of 2 writes < n2 to have copied where they go [n2] 2100");
+            "  the first of 2 writes < n2 to finish copying that range [n2] 2100");
   }
 
   @Test
@@ -354,8 +354,8 @@ class WaitChainsTest {
                         List.of(new ArrayWait.Unrecorded(ImmutableList.of("/b"), 3000)),
                         Optional.of(shared(waits("token", 0, 2900, "n2")))))))
         .containsExactly(
-            "what is written now < the other disks to tell that /b failed 3000",
-            "  n1 < its turn to change the array or to tell the others something [n2] 2900");
+            "what is written now < the other disks to record that /b failed 3000",
+            "  n1 < its turn to change the array or to broadcast a message [n2] 2900");
   }
 
   @Test
@@ -421,7 +421,7 @@ class WaitChainsTest {
     assertThat(told(seen))
         .containsExactly(
             "the command stop m < n1 to carry it out 4000",
-            "  n1 < disk /dev/b to answer old writes, which could still change it [/dev/b] ?");
+            "  n1 < disk /dev/b to complete earlier writes, which could still change it [/dev/b] ?");
   }
 
   @Test
