@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
@@ -49,7 +50,8 @@ final class Attempt {
       lastWork.put(lock, work);
     }
     switch (last) {
-      case GRANTED -> grants.add(grant(result.record(), lock.record().version() + 1, member));
+      case GRANTED ->
+          grants.add(grant(result.record(), Versions.next(lock.record().version()), member));
       case BUSY, DEADLOCK -> refused = Optional.of(lock);
       default -> {}
     }
@@ -66,7 +68,7 @@ final class Attempt {
   }
 
   /** What the owner reads with a grant that the record shows. */
-  static Grant grant(LockRecord record, long version, LockspaceMember member) {
+  static Grant grant(LockRecord record, int version, LockspaceMember member) {
     Owner owner = member.owner();
     LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
     Map<Integer, Bytes> notes = new HashMap<>();

@@ -17,7 +17,8 @@ final class KeptGrant {
   /** A node that takes a lock again this soon after releasing it may keep it the next time. */
   static final Duration SOON = Duration.ofSeconds(1);
 
-  private static final int NEVER = Integer.MIN_VALUE;
+  /** A value outside the range of versions. */
+  private static final long NEVER = Long.MIN_VALUE;
 
   private final HeldLock lock;
 
@@ -25,17 +26,17 @@ final class KeptGrant {
   private long request;
 
   /** Version of the record in which this node gave EX up, and when. */
-  private int givenUp = NEVER;
+  private long givenUp = NEVER;
 
   private long givenUpMillis;
 
   /** Version of the record that this node's last grant or return made. */
-  private int version = NEVER;
+  private long version = NEVER;
 
   /**
    * Version that this node's last commit made, if its answer came and it granted others nothing.
    */
-  private int written = NEVER;
+  private long written = NEVER;
 
   private boolean again;
 

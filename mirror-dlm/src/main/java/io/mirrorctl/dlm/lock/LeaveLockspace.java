@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -67,7 +68,9 @@ final class LeaveLockspace {
         "leaving lockspace " + member.name(),
         () -> {
           left.forEach((lock, record) ->
-              member.sweep().wrote(lock.resource(), record, lock.record().version() + 1));
+              member
+                  .sweep()
+                  .wrote(lock.resource(), record, Versions.next(lock.record().version())));
           unlock(from + BATCH);
         },
         refused -> {

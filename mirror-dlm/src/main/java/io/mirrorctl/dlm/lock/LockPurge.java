@@ -5,6 +5,7 @@ import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -21,17 +22,19 @@ final class LockPurge {
   private static final int BATCH = 32;
   private static final Duration PATIENCE = Duration.ofMillis(500);
   private static final Duration PATIENCE_PER_SLOT = Duration.ofMillis(50);
-  private static final int NONE = Integer.MIN_VALUE;
+
+  /** A value outside the range of versions. */
+  private static final long NONE = Long.MIN_VALUE;
 
   private final LockspaceMember member;
   private final ViewFollower follower;
   private Optional<Loop.Timer> timer = Optional.empty();
 
   /** Version of the view that this node wrote to freeze the lockspace. */
-  private int frozenByUs = NONE;
+  private long frozenByUs = NONE;
 
   /** Version of the view for which work is under way. */
-  private int working = NONE;
+  private long working = NONE;
 
   LockPurge(LockspaceMember member, ViewFollower follower) {
     this.member = member;
@@ -77,7 +80,7 @@ final class LockPurge {
 
   private void freeze(ViewRecord next, int version) {
     working = version;
-    changeView(version, next, () -> frozenByUs = version + 1);
+    changeView(version, next, () -> frozenByUs = Versions.next(version));
   }
 
   private void purge(int version) {

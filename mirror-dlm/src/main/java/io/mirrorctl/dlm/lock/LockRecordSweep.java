@@ -4,6 +4,7 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -36,7 +37,7 @@ import java.util.Set;
 final class LockRecordSweep {
   private static final int BATCH = 256;
 
-  /** A version that cannot rise much longer: ZooKeeper's have 31 bits. */
+  /** A record is recreated after this many changes, so that grant numbers never wrap around. */
   static final int WORN = 1 << 30;
 
   /** More names are not remembered: then all records are looked at. */
@@ -98,7 +99,7 @@ final class LockRecordSweep {
   }
 
   private static boolean isWorn(int version) {
-    return version >= WORN;
+    return version != Versions.NONE && Versions.changes(version) >= WORN;
   }
 
   /** Whether all members are known to go by the {@link Numbers}. */
@@ -257,7 +258,7 @@ final class LockRecordSweep {
       return;
     }
     List<Op> changes = new ArrayList<>();
-    int highest = 0;
+    long highest = 0;
     for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
       Optional<Entry> entry = read.getValue();
       String path = member.paths().resource(read.getKey());
@@ -266,7 +267,7 @@ final class LockRecordSweep {
         if (member.isEnded()) {
           return;
         }
-        highest = Math.max(highest, removed.orElse(0));
+        highest = Math.max(highest, Versions.changes(removed.orElse(0)));
       }
     }
     if (changes.isEmpty()) {
@@ -294,7 +295,7 @@ final class LockRecordSweep {
     return OptionalInt.of(entry.version());
   }
 
-  private void commit(int version, int highest, List<Op> changes, Set<String> names) {
+  private void commit(int version, long highest, List<Op> changes, Set<String> names) {
     ViewRecord now = follower.now();
     boolean room = isRoomDue();
     Tracked<Long> numbers = follower.numbers();

@@ -5,6 +5,7 @@ import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -342,8 +343,8 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   }
 
   /** What a grant that the record shows in this version has for a number. */
-  long number(long version) {
-    return follower.numbers().content() + version;
+  long number(int version) {
+    return follower.numbers().content() + Versions.changes(version);
   }
 
   /** What is known of records may be of earlier ones. */

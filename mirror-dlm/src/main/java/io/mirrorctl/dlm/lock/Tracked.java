@@ -6,6 +6,7 @@ import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -19,9 +20,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class Tracked<T> {
   /** Version of an entry that does not exist: what a creation makes out of it is 0. */
-  static final int ABSENT = -1;
-
-  private static final int UNREAD = -2;
+  static final int ABSENT = Versions.NONE;
 
   /** Makes sense of what is stored. */
   interface Decoder<T> {
@@ -34,7 +33,8 @@ final class Tracked<T> {
   private final T none;
   private final List<Runnable> waiting = new ArrayList<>();
   private T content;
-  private int version = UNREAD;
+  private boolean wasRead;
+  private int version = ABSENT;
   private int atLeast = ABSENT;
   private int doubts;
   private int doubtsRead;
@@ -82,16 +82,16 @@ final class Tracked<T> {
 
   /** Whether nothing is known that the content does not show. */
   boolean isFresh() {
-    return version != UNREAD && doubtsRead == doubts && version >= atLeast;
+    return wasRead && doubtsRead == doubts && !Versions.isBefore(version, atLeast);
   }
 
   boolean wasRead() {
-    return version != UNREAD;
+    return wasRead;
   }
 
   /** A change was reported. */
   void changed() {
-    atLeast = Math.max(atLeast, version) + 1;
+    atLeast = Versions.next(Versions.isBefore(atLeast, version) ? version : atLeast);
   }
 
   /** Changes may have been missed. */
@@ -103,7 +103,8 @@ final class Tracked<T> {
   void wrote(T next) {
     writes++;
     content = next;
-    version = Math.max(version, ABSENT) + 1;
+    version = Versions.next(version);
+    wasRead = true;
     doubtsRead = doubts;
   }
 
@@ -131,7 +132,7 @@ final class Tracked<T> {
         entry -> {
           take(entry, writes != writesBefore);
           doubtsRead = Math.max(doubtsRead, doubtsBefore);
-          if (doubtsRead != doubts || (version < atLeast && mayRepeat)) {
+          if (doubtsRead != doubts || (Versions.isBefore(version, atLeast) && mayRepeat)) {
             read(doubtsRead != doubts);
           } else {
             atLeast = version;
@@ -145,7 +146,7 @@ final class Tracked<T> {
 
   private void take(Optional<Entry> entry, boolean mayBeOlder) {
     int found = entry.map(Entry::version).orElse(ABSENT);
-    if (mayBeOlder && found < version) {
+    if (mayBeOlder && Versions.isBefore(found, version)) {
       return;
     }
     try {
@@ -157,5 +158,6 @@ final class Tracked<T> {
       return;
     }
     version = found;
+    wasRead = true;
   }
 }

@@ -7,7 +7,8 @@ import java.util.List;
  * Keeps up with the lockspace's view and reports its events to the listener, in the view's order.
  */
 final class ViewFollower {
-  private static final int UNKNOWN = Integer.MIN_VALUE;
+  /** A value outside the range of versions. */
+  private static final long UNKNOWN = Long.MIN_VALUE;
 
   private final LockspaceMember member;
   private final LockspaceListener listener;
@@ -20,7 +21,7 @@ final class ViewFollower {
   private boolean delivering;
 
   /** Version of the view for which the numbers are known: they change with it alone. */
-  private int numbersOf = UNKNOWN;
+  private long numbersOf = UNKNOWN;
 
   private long lastNumbers;
 

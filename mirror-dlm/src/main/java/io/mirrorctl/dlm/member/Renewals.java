@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.List;
 import org.slf4j.Logger;
@@ -140,7 +141,7 @@ final class Renewals {
       case null -> refused(failure);
       case CommitResult.Committed _ -> {
         refusal = "";
-        version++;
+        version = Versions.next(version);
         count++;
         lease.renewed(sent);
         listener.renewed(sent);

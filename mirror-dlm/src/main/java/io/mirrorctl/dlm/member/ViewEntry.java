@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
@@ -216,7 +217,7 @@ final class ViewEntry {
         stale = false;
         requests.remove(request);
         if (!attempt.next().equals(view)) {
-          install(attempt.next(), version + 1);
+          install(attempt.next(), Versions.next(version));
         }
         request.outcome().complete(new Outcome.Done<>(attempt.answer()));
       }

@@ -12,6 +12,7 @@ import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StorePath;
+import io.mirrorctl.dlm.store.Versions;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.nio.charset.StandardCharsets;
@@ -110,7 +111,7 @@ public final class SharedRecords {
         expected.isPresent()
             ? new Op.Put(path, data, expected.getAsInt())
             : new Op.Create(path, data, Op.Life.PERSISTENT);
-    int next = expected.isPresent() ? expected.getAsInt() + 1 : 0;
+    int next = Versions.next(expected.orElse(Versions.NONE));
     return new Commit(change, next, mark).run();
   }
 

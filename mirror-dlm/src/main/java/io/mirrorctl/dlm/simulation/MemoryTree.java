@@ -6,6 +6,7 @@ import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.StorePath;
+import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -82,7 +83,7 @@ final class MemoryTree {
           Optional<Reason> mismatch = mismatch(path, version);
           if (mismatch.isEmpty()) {
             Entry old = now(path).orElseThrow();
-            put(path, Optional.of(new Entry(data, version + 1, old.session())));
+            put(path, Optional.of(new Entry(data, Versions.next(version), old.session())));
             changes.add(new Change(path, Change.Kind.CHANGED));
           }
           yield mismatch;

@@ -40,7 +40,7 @@ public sealed interface Op {
   }
 
   private static Bytes nothing(String path, int version) {
-    if (version < 0) {
+    if (version == Versions.NONE) {
       throw new IllegalArgumentException("version %d of %s".formatted(version, path));
     }
     return Bytes.EMPTY;
@@ -52,7 +52,7 @@ public sealed interface Op {
   /** Stands only if there is no entry; its parent must exist. */
   record Create(String path, Bytes data, Life life) implements Op {}
 
-  /** Stands only if the entry has this version, which then rises by one. */
+  /** Stands only if the entry has this version, which then {@linkplain Versions#next advances}. */
   record Put(String path, Bytes data, int version) implements Op {}
 
   /** Stands only if the entry has this version and none below it. */

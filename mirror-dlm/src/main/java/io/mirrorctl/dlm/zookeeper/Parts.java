@@ -3,6 +3,8 @@ package io.mirrorctl.dlm.zookeeper;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Versions;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import org.apache.zookeeper.CreateMode;
@@ -12,10 +14,36 @@ import org.apache.zookeeper.data.ACL;
 
 /** Commits in ZooKeeper's words. */
 final class Parts {
+  private static final int ANY_VERSION = -1;
+
   private Parts() {}
 
+  /**
+   * Translates a commit. A write that would leave its znode at version -1 is repeated at the end of
+   * the transaction, so that no client sees that version and the parts keep their indices.
+   *
+   * <p>Servers that skip -1 themselves (ZOOKEEPER-4743) arrive at version 1 instead of 0. To the
+   * writer, that looks like a concurrent change that stored the same data.
+   */
   static List<org.apache.zookeeper.Op> toZooKeeper(List<Op> ops, Root root, List<ACL> owner) {
-    return ops.stream().map(op -> toZooKeeper(op, root.znode(op.path()), owner)).toList();
+    List<org.apache.zookeeper.Op> parts = new ArrayList<>();
+    ops.forEach(op -> parts.add(toZooKeeper(op, root.znode(op.path()), owner)));
+    for (Op op : ops) {
+      if (op instanceof Op.Put(var path, var data, var version) && version == Versions.LAST) {
+        parts.add(org.apache.zookeeper.Op.setData(root.znode(path), data.toArray(), ANY_VERSION));
+      }
+    }
+    return parts;
+  }
+
+  /**
+   * Returns a transaction that advances a znode from version -1 to 0. The check rolls the write
+   * back if the znode had any other version.
+   */
+  static List<org.apache.zookeeper.Op> advanceToZero(String znode, byte[] data) {
+    return List.of(
+        org.apache.zookeeper.Op.setData(znode, data, ANY_VERSION),
+        org.apache.zookeeper.Op.check(znode, 0));
   }
 
   private static org.apache.zookeeper.Op toZooKeeper(Op op, String znode, List<ACL> owner) {

@@ -14,6 +14,7 @@ import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StorePath;
+import io.mirrorctl.dlm.store.Versions;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
@@ -156,16 +157,33 @@ public final class ZooKeeperStore implements Store {
   public CompletableFuture<Optional<Entry>> read(String path) {
     String znode = root.znode(StorePath.entry(path));
     var asked = new Asked<Optional<Entry>>("read of " + path);
-    return repeat(
-        asked,
-        1,
-        () ->
-            session.getData(
-                znode,
-                false,
-                (code, _, _, data, stat) ->
-                    asked.read(code, Optional.empty(), () -> Optional.of(entry(data, stat))),
-                null));
+    return repeat(asked, 1, () -> read(znode, asked));
+  }
+
+  private void read(String znode, Asked<Optional<Entry>> asked) {
+    session.getData(
+        znode,
+        false,
+        (code, _, _, data, stat) -> {
+          if (code == Code.OK.intValue() && stat.getVersion() == Versions.NONE) {
+            advanceAndRead(znode, data, asked);
+          } else {
+            asked.read(code, Optional.empty(), () -> Optional.of(entry(data, stat)));
+          }
+        },
+        null);
+  }
+
+  /** Another program has left the znode at version -1, which no commit could check. */
+  private void advanceAndRead(String znode, byte[] data, Asked<Optional<Entry>> asked) {
+    session.commit(
+        Parts.advanceToZero(znode, data),
+        (code, _, _) -> {
+          switch (Code.get(code)) {
+            case OK, BADVERSION, NONODE -> read(znode, asked);
+            case null, default -> asked.failed(code);
+          }
+        });
   }
 
   private static Entry entry(byte[] data, Stat stat) {
