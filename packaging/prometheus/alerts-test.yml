@@ -38,6 +38,20 @@ tests:
       - {eval_time: 2h, alertname: MirrorDiskSlow}
       - {eval_time: 2h, alertname: MirrorCopyPaused}
 
+  - name: a member file is deleted
+    interval: 15s
+    input_series:
+      - {series: 'mirrorctl_array_members_at_risk{instance="a:9809", array="vol"}', values: 0x4 1x4}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MirrorMemberAtRisk}
+      - eval_time: 1m15s
+        alertname: MirrorMemberAtRisk
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:9809", array: vol}
+            exp_annotations:
+              summary: A disk of vol would not survive a restart
+              description: Do not restart anything yet. mirrorctl detail vol shows how to save the data.
+
   - name: a disk fails, and no other takes its place
     interval: 15s
     input_series:

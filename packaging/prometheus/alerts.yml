@@ -8,6 +8,13 @@ groups:
         annotations:
           summary: "{{ $labels.array }} has failed: none of its disks holds all data"
 
+      - alert: MirrorMemberAtRisk
+        expr: mirrorctl_array_members_at_risk > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk of {{ $labels.array }} would not survive a restart"
+          description: "Do not restart anything yet. mirrorctl detail {{ $labels.array }} shows how to save the data."
+
       - alert: MirrorArrayNotInUse
         expr: mirrorctl_array_state{state=~"waiting|halted|path-lost"} == 1
         for: 2m

@@ -134,6 +134,13 @@ public final class Nbd {
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
+  /**
+   * A private option that asks whether an export would survive a restart of its server. The data is
+   * the length of the export's name and the name. The server sends {@link #REP_PATH_FAULT} if it
+   * would not, and then an acknowledgement.
+   */
+  public static final int OPT_CHECK_PATH = 0x4d52_0007;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -143,6 +150,9 @@ public final class Nbd {
 
   /** Ours: 16 bytes that are the same as long as nothing is lost that was written. */
   public static final int REP_STORAGE = 0x4d52_0001;
+
+  /** A private reply to {@link #OPT_CHECK_PATH}: a human-readable explanation in UTF-8. */
+  public static final int REP_PATH_FAULT = 0x4d52_0002;
 
   /** Set in every reply type that is an error. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -165,6 +165,18 @@ public interface BlockDevice extends Closeable {
     return Optional.empty();
   }
 
+  /**
+   * Checks whether the device's path still leads to the storage that is open. This may wait for a
+   * file system or a server, but transfers no data. Wrappers need not pass the call on.
+   *
+   * @return sentences that explain why a restart would not find the storage, or empty if no reason
+   *     is known
+   * @throws IOException if the check itself fails
+   */
+  default Optional<String> checkPath() throws IOException {
+    return Optional.empty();
+  }
+
   /** Releases the device; requests that come later fail with kind {@link IoFailure#CLOSED}. */
   @Override
   void close() throws IOException;

@@ -56,6 +56,7 @@ public final class FileDevice implements KernelDisk {
   private final OpenFile file;
   private final Descriptor descriptor;
   private final FileLength length;
+  private final OpenedPath openedPath;
   private final CallerWait callerWait;
   private final BlockingIo io;
   private final BlockSizes sizes;
@@ -85,6 +86,7 @@ public final class FileDevice implements KernelDisk {
     this.length = new FileLength(name, file, sizeBytes::get);
     this.io = new BlockingIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
+    this.openedPath = new OpenedPath(path, file, readOnly);
     this.allocation =
         file.status().isBlockDevice()
             ? DiskAllocation.of(file.status(), access, this)
@@ -379,6 +381,16 @@ public final class FileDevice implements KernelDisk {
   @Override
   public void atEnd(Consumer<DiskCalls> task) {
     last = task;
+  }
+
+  @Override
+  public Optional<String> checkPath() throws IOException {
+    // A stalled path lookup must not delay close(), so the descriptor is validated only afterwards.
+    Optional<String> fault = openedPath.check();
+    int _ = descriptor.enter();
+    descriptor.leave();
+    // A disk that has been unplugged fails, and there is nothing left to save.
+    return fault.filter(_ -> trouble().isEmpty());
   }
 
   @Override

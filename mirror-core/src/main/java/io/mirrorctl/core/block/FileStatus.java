@@ -4,6 +4,7 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 import java.nio.file.Path;
+import java.util.Optional;
 
 /**
  * What {@code statx} reports about a file.
@@ -37,6 +38,24 @@ record FileStatus(
         throw Errno.exception(result, path.toString());
       }
       return decode(statx);
+    }
+  }
+
+  /** Returns the status, or empty if the path does not resolve for this process. */
+  static Optional<FileStatus> find(Path path) throws DeviceException {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment statx = arena.allocate(BYTES, 8);
+      int result = Libc.statx(path, statx);
+      if (Errno.ENOENT.is(result)
+          || Errno.ENOTDIR.is(result)
+          || Errno.ELOOP.is(result)
+          || Errno.EACCES.is(result)) {
+        return Optional.empty();
+      }
+      if (result < 0) {
+        throw Errno.exception(result, path.toString());
+      }
+      return Optional.of(decode(statx));
     }
   }
 

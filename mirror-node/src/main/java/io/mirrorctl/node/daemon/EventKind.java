@@ -30,6 +30,11 @@ public enum EventKind {
       Severity.CRITICAL,
       "Another owner uses the array, or its last disk with all data is a different one now. Requests"
           + " fail, and nothing more is written."),
+  MEMBER_AT_RISK(
+      Severity.CRITICAL,
+      "`disk` still works but would not survive a restart, for example because its file was deleted."
+          + " `message` says how to save the data.",
+      "disk"),
   PATH_LOST(
       Severity.CRITICAL,
       "This node gave up the array because it cannot reach `disk`. `node` can reach it.",

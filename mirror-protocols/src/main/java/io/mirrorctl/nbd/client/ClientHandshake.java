@@ -4,6 +4,7 @@ import static io.mirrorctl.nbd.client.OptionChannel.printable;
 import static io.mirrorctl.nbd.client.OptionChannel.unsupported;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -114,6 +115,28 @@ final class ClientHandshake {
       return Optional.empty();
     }
     return Optional.of(choose(Nbd.OPT_GO, structured, OptionalInt.empty()));
+  }
+
+  /**
+   * Asks why the export would not survive a restart, and disconnects. Older servers report nothing.
+   */
+  Optional<String> checkPath() throws IOException {
+    byte[] export = uri.export().getBytes(UTF_8);
+    Reply reply =
+        server.ask(
+            Nbd.OPT_CHECK_PATH,
+            ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
+    Optional<String> fault = Optional.empty();
+    if (reply.type() == Nbd.REP_PATH_FAULT) {
+      fault =
+          Optional.of(CharMatcher.javaIsoControl().replaceFrom(UTF_8.decode(reply.data()), '?'));
+      reply = server.reply(Nbd.OPT_CHECK_PATH);
+    }
+    if (!reply.isAck() && reply.type() != Nbd.REP_ERR_UNSUP) {
+      throw refused(reply);
+    }
+    server.abort();
+    return fault;
   }
 
   /** Asks what the export is like at the moment, and goes. */

@@ -26,6 +26,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * An export of an NBD server as a device.
@@ -58,6 +59,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(ZERO_BYTES).asReadOnlyBuffer();
 
   private final String name;
+  private final ClientSession.Setup setup;
   private final ServerLink link;
   private final ServerExport export;
 
@@ -69,6 +71,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
 
   private NbdDevice(ClientSession.Setup setup, ServerLink link) {
     this.name = setup.uri().toString();
+    this.setup = setup;
     this.link = link;
     this.export = link.export();
     this.features = Set.copyOf(export.features(setup.config().readOnly()));
@@ -171,6 +174,24 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   @Override
   public boolean isConnected() {
     return link.status().connection() == NbdStatus.Connection.CONNECTED;
+  }
+
+  /** Queries a disk server over a separate connection. Other NBD servers are not contacted. */
+  @Override
+  public Optional<String> checkPath() throws IOException {
+    if (!link.export().endsSessions()) {
+      return Optional.empty();
+    }
+    if (!isConnected()) {
+      throw new DeviceException(IoFailure.GONE, name + ": there is no connection");
+    }
+    var fault = new AtomicReference<Optional<String>>();
+    Deadline deadline = setup.connectDeadline();
+    ClientSocket.call(
+        setup.uri().address(),
+        deadline,
+        socket -> fault.set(setup.greet(socket, deadline).checkPath()));
+    return fault.get().map(text -> "on its disk server, " + text);
   }
 
   @Override

@@ -199,6 +199,7 @@ final class Negotiation {
         case Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE, Nbd.OPT_CLAIM, Nbd.OPT_CUT ->
             whoIs(option, data, replies);
         case Nbd.OPT_SESSION -> session(data, replies);
+        case Nbd.OPT_CHECK_PATH -> checkPath(data, replies);
         case Nbd.OPT_ATTACH -> attach(data, replies);
         default -> {
           foreign = true;
@@ -409,6 +410,18 @@ final class Negotiation {
       throw new Malformed("a session of somebody who has not said who it is");
     }
     session = Optional.of(next);
+    replies.ack();
+  }
+
+  private void checkPath(OptionData data, OptionReplies replies) throws IOException, Malformed {
+    String name = data.string();
+    data.end();
+    Optional<Export> export = server.exports().find(name);
+    if (export.isEmpty()) {
+      replies.error(Nbd.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
+      return;
+    }
+    export.get().device().checkPath().ifPresent(replies::pathFault);
     replies.ack();
   }
 

@@ -76,6 +76,13 @@ final class OptionReplies {
     return this;
   }
 
+  void pathFault(String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    int length = Math.min(bytes.length, Nbd.MAX_STRING);
+    header(Nbd.REP_PATH_FAULT, length);
+    out.write(bytes, 0, length);
+  }
+
   /** A name or a description. */
   OptionReplies text(int info, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);

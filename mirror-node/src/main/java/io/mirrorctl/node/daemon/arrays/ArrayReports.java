@@ -50,6 +50,7 @@ public final class ArrayReports {
         slots.of(array),
         sync,
         Stream.of(
+                array.risks().notices().stream(),
                 array.notices().stream(),
                 array.namesake().stream(),
                 gap.stream(),

@@ -42,6 +42,7 @@ public final class NodeArray {
   private final ImmutableSet<String> firstDisks;
   private final ImmutableList<String> notices;
   private final boolean wasDegraded;
+  private final MemberRisks risks;
 
   /** Held while {@link #stopped} changes, and disks are opened for the array and given to it. */
   private final ReentrantLock changes = new ReentrantLock();
@@ -63,6 +64,7 @@ public final class NodeArray {
     this.mirror = mirror;
     this.uuid = mirror.array().status().uuid();
     this.clients = new MeteredDevice(mirror.device(), ticker);
+    this.risks = new MemberRisks(request.array(), mirror.array());
     this.firstDisks = disks();
     this.notices = ImmutableList.copyOf(notices);
     this.wasDegraded = status().degraded();
@@ -142,6 +144,11 @@ public final class NodeArray {
                 .filter(notice -> !isMended || !notice.startsWith(ArrayDecision.LEFT_OUT)),
             mirror.array().notices().stream())
         .toList();
+  }
+
+  /** Returns the members that would not survive a restart. */
+  public MemberRisks risks() {
+    return risks;
   }
 
   public NodeRequest.Assemble request() {

@@ -125,6 +125,11 @@ record Monitoring(
         found.add(Events.memberFailed(now, array.name(), member.disk(), faulty.cause()));
       }
     }
+    array
+        .risks()
+        .byDisk()
+        .forEach(
+            (disk, message) -> found.add(Events.memberAtRisk(now, array.name(), disk, message)));
     return found;
   }
 

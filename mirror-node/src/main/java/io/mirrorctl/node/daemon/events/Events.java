@@ -139,6 +139,10 @@ public final class Events {
     return new At(time, array).disk(EventKind.MEMBER_FAILED, disk, "failed: " + cause);
   }
 
+  public static NodeEvent memberAtRisk(Instant time, String array, String disk, String message) {
+    return new At(time, array).disk(EventKind.MEMBER_AT_RISK, disk, message);
+  }
+
   public static NodeEvent halted(Instant time, String node, String reason) {
     return new At(time, "").node(EventKind.HALTED, node, reason);
   }

@@ -15,9 +15,9 @@ import io.mirrorctl.nbd.server.NodeFences;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
-import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.mirrorctl.node.daemon.status.DiskMetrics;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
+import io.mirrorctl.node.daemon.status.ServedDisk;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -43,7 +43,8 @@ public final class DiskServer implements Closeable {
   private static final Duration LAST_REQUESTS = Duration.ofSeconds(5);
 
   private final Config config;
-  private final FileDevice disk;
+  private final ServedDisk disk;
+  private final boolean direct;
   private final NbdServer server;
 
   /** Locked: two servers would forget each other's fences. */
@@ -75,7 +76,8 @@ public final class DiskServer implements Closeable {
 
   private DiskServer(
       Config config,
-      FileDevice disk,
+      ServedDisk disk,
+      boolean direct,
       NbdServer server,
       LockFile stateLock,
       DiskMetrics metrics,
@@ -85,13 +87,14 @@ public final class DiskServer implements Closeable {
     this.http = http;
     this.config = config;
     this.disk = disk;
+    this.direct = direct;
     this.server = server;
   }
 
   /** Serves when this returns. The disk is this server's alone. */
   public static DiskServer start(Config config, Env env) throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
-    var metered = new MeteredDevice(disk, env.ticker());
+    var metered = new ServedDisk(disk, env);
     var metrics = new DiskMetrics(metered, env);
     LockFile lock = null;
     HttpEndpoint http = null;
@@ -123,13 +126,14 @@ public final class DiskServer implements Closeable {
       }
       NbdServer server = NbdServer.start(config.nbd(), exports, Optional.of(fences), env);
       metrics.serves(server);
-      return new DiskServer(config, disk, server, lock, metrics, Optional.ofNullable(http));
+      return new DiskServer(
+          config, metered, disk.direct(), server, lock, metrics, Optional.ofNullable(http));
     } catch (IOException | RuntimeException | Error e) {
       metrics.close();
       if (http != null) {
         http.close();
       }
-      OpenDisks.closeAfter(disk, e);
+      OpenDisks.closeAfter(metered, e);
       if (lock != null) {
         lock.close();
       }
@@ -169,7 +173,7 @@ public final class DiskServer implements Closeable {
 
   /** Whether I/O goes past the page cache. */
   public boolean isDirect() {
-    return disk.direct();
+    return direct;
   }
 
   /** Where clients find it, with the ports that the system chose. */

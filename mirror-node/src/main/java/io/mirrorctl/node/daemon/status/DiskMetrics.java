@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.NbdServer;
-import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.List;
 import java.util.Optional;
@@ -14,11 +13,11 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
   /** So finely the age of requests is known. */
   private static final long LOOK_MILLIS = 500;
 
-  private final MeteredDevice disk;
+  private final ServedDisk disk;
   private final Future<?> looking;
   private volatile Optional<NbdServer> server = Optional.empty();
 
-  public DiskMetrics(MeteredDevice disk, Env env) {
+  public DiskMetrics(ServedDisk disk, Env env) {
     this.disk = disk;
     this.looking =
         env.timer()
@@ -37,6 +36,7 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
     families.add(Metric.READY, server.isPresent() ? 1 : 0);
     families.add(
         Metric.SERVED_DISK_CONNECTIONS, server.map(NbdServer::connections).orElse(0), disk.name());
+    families.add(Metric.SERVED_DISK_AT_RISK, disk.checkPath().isPresent() ? 1 : 0, disk.name());
     NodeMetrics.addRequests(Metric.SERVED_DISK_REQUESTS, disk, families, disk.name());
     return families.all();
   }

@@ -38,6 +38,11 @@ public final class Metric {
   static final Metric ARRAY_SIZE = gauge("array_size_bytes", "Size of the array.", "array");
   static final Metric ARRAY_MEMBERS_WANTED =
       gauge("array_members_wanted", "Number of roles.", "array");
+  static final Metric ARRAY_MEMBERS_AT_RISK =
+      gauge(
+          "array_members_at_risk",
+          "Disks that would not survive a restart, such as deleted files.",
+          "array");
   static final Metric ARRAY_MEMBERS =
       gauge(
           "array_members",
@@ -151,6 +156,11 @@ public final class Metric {
       gauge(
           "served_disk_connections",
           "NBD connections, including those that are being set up.",
+          "disk");
+  static final Metric SERVED_DISK_AT_RISK =
+      gauge(
+          "served_disk_at_risk",
+          "1 if the disk would not survive a restart of its server, else 0.",
           "disk");
   static final OfRequests SERVED_DISK_REQUESTS =
       new OfRequests("served_disk", "by clients", "disk");

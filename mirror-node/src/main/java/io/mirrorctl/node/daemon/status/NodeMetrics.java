@@ -101,6 +101,7 @@ final class NodeMetrics {
     to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
     to.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
     to.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
+    to.add(Metric.ARRAY_MEMBERS_AT_RISK, array.risks().byDisk().size(), name);
     to.add(Metric.ARRAY_DIRTY_CHUNKS, status.dirtyChunks(), name);
     to.add(Metric.ARRAY_NEEDED_CHUNKS, status.neededChunks(), name);
     to.add(Metric.ARRAY_BITMAP_WRITES, array.mirror().bitmapWrites(), name);

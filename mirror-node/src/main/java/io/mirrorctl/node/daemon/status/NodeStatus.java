@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
+import io.mirrorctl.core.block.PathMonitor;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -17,6 +18,8 @@ import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
@@ -33,6 +36,9 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final NodeMetrics metrics;
   private final LiveFeed live;
   private final Reminder reminder;
+  private final EventFeed events;
+  private final Env env;
+  private volatile Future<?> pathChecks = CompletableFuture.completedFuture(null);
   private volatile boolean serves;
 
   public NodeStatus(
@@ -48,6 +54,8 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     this.slots = slots;
     this.arrays = arrays;
     this.scans = scans;
+    this.events = events;
+    this.env = env;
     this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, env);
     Supplier<LiveView> view = () -> new LiveView(slots, arrays, scans, events, insight, env);
     this.live = new LiveFeed(view.get()::now, env);
@@ -71,7 +79,12 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   /** The node serves from now on. */
   public void start() {
     reminder.start();
+    pathChecks = env.repeat("check the paths of members", PathMonitor.INTERVAL, this::checkPaths);
     serves = true;
+  }
+
+  private void checkPaths() {
+    arrays.all().forEach(array -> array.risks().poll(arrays::disk, events, env));
   }
 
   /** The node is stopping. */
@@ -79,6 +92,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   public void close() {
     serves = false;
     reminder.close();
+    pathChecks.cancel(false);
   }
 
   @Override

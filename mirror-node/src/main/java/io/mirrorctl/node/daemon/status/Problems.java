@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.status;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.MemberRisks;
 import io.mirrorctl.node.daemon.status.LiveState.Concern;
 import io.mirrorctl.node.daemon.status.LiveState.Level;
 import io.mirrorctl.node.daemon.status.LiveState.Peer;
@@ -93,6 +94,7 @@ final class Problems {
           Concern.of(Level.CRITICAL, "Clients of %s get no answer".formatted(array.name()))
               .since(now - shown.waitingMillis()));
     }
+    array.notices().stream().filter(MemberRisks::isRisk).forEach(risk -> add(Level.CRITICAL, risk));
     long whole = array.members().stream().filter(disk -> disk.state().equals("in-sync")).count();
     if (whole == 0) {
       add(

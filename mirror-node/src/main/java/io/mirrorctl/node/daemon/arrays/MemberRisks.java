@@ -1,0 +1,119 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.meter.MeteredDisk;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Function;
+import java.util.stream.Stream;
+
+/**
+ * The members of one array that still work but would not survive a restart, such as deleted files.
+ * They are reported and never failed, because they may hold the only copy of the data.
+ *
+ * <p>Threading: any thread. No method waits for a disk.
+ */
+public final class MemberRisks {
+  private static final System.Logger LOG = System.getLogger(MemberRisks.class.getName());
+  private static final String AT_RISK = "would not survive a restart: ";
+
+  private final String name;
+  private final MirrorArray array;
+  private final Map<BlockDevice, PathMonitor> monitors = new ConcurrentHashMap<>();
+
+  MemberRisks(String name, MirrorArray array) {
+    this.name = name;
+    this.array = array;
+  }
+
+  /** Starts a check of each member, and publishes an event for each new fault. */
+  public void poll(Function<String, Optional<MeteredDisk>> openDisks, EventFeed events, Env env) {
+    List<BlockDevice> disks =
+        usedMembers()
+            .flatMap(member -> openDisks.apply(member.disk()).stream())
+            .map(MeteredDisk::device)
+            .toList();
+    monitors.keySet().retainAll(disks);
+    for (BlockDevice disk : disks) {
+      PathMonitor monitor = monitors.computeIfAbsent(disk, PathMonitor::new);
+      env.ioWhenPossible(() -> {
+        if (monitor.poll()) {
+          publish(disk.name(), events);
+        }
+      });
+    }
+  }
+
+  private void publish(String disk, EventFeed events) {
+    String message = byDisk().get(disk);
+    if (message != null) {
+      events.tell(Events.memberAtRisk(events.now(), name, disk, message), LOG, Level.WARNING);
+    } else {
+      LOG.log(Level.INFO, "{0}: {1} is no longer at risk", name, disk);
+    }
+  }
+
+  /**
+   * Returns the fault and the advice for each member at risk, as text that follows the disk's name.
+   */
+  public Map<String, String> byDisk() {
+    Map<String, String> risks = new TreeMap<>();
+    monitors.forEach((disk, monitor) ->
+        monitor
+            .fault()
+            .flatMap(fault -> describe(disk, fault))
+            .ifPresent(text -> risks.put(disk.name(), text)));
+    return risks;
+  }
+
+  /** Returns a notice for each member at risk. */
+  List<String> notices() {
+    return byDisk().entrySet().stream().map(risk -> risk.getKey() + " " + risk.getValue()).toList();
+  }
+
+  /** Returns whether one of an array's notices reports a member at risk. */
+  public static boolean isRisk(String notice) {
+    return notice.contains(AT_RISK);
+  }
+
+  private Stream<ArrayStatus.MemberStatus> usedMembers() {
+    return array.status().members().stream()
+        .filter(member -> !(member.state() instanceof MemberState.Faulty));
+  }
+
+  private Optional<String> describe(BlockDevice disk, String fault) {
+    return usedMembers()
+        .filter(member -> member.disk().equals(disk.name()))
+        .findFirst()
+        .map(member -> AT_RISK + fault + " " + advice(disk, member.state()));
+  }
+
+  private String advice(BlockDevice disk, MemberState state) {
+    String quoted = ShellWord.of(disk.name());
+    if (array.isReadOnly()) {
+      return "Keep the array running until the path is restored or the data has been copied.";
+    }
+    if (state instanceof MemberState.Spare) {
+      return "This spare holds no data. To remove it, run `mirrorctl remove %s %s`."
+          .formatted(name, quoted);
+    }
+    return "Do not stop the array, its nodes or its disk servers yet. To save the data%s, provide an empty disk of %d bytes under a new name and run `mirrorctl replace %s %s --with NEW --wait`."
+        .formatted(
+            state instanceof MemberState.InSync ? "" : " after the rebuild",
+            disk.sizeBytes(),
+            name,
+            quoted);
+  }
+}
