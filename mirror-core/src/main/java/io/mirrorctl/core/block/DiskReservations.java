@@ -3,6 +3,7 @@ package io.mirrorctl.core.block;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.lang.foreign.ValueLayout.JAVA_LONG;
 
+import com.google.common.collect.ImmutableSet;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.util.Optional;
@@ -26,18 +27,18 @@ final class DiskReservations {
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
-  static final int IGNORE_KEY = 1;
-
-  /**
-   * What drivers answer for a conflict: SCSI's status, and above it what the kernel thinks of it;
-   * NVMe's before Linux 6.5.
-   */
+  /** The SCSI status of a conflict, which recent kernels also return for NVMe. */
   private static final int CONFLICT = 0x18;
 
   private static final int SCSI_STATUS = 0xff;
 
-  private static final int NVME_CONFLICT = 0x83;
-  private static final int NVME_STATUS = 0x7ff;
+  /**
+   * Values of a result's third byte, the SCSI host status, that mean a lost path: no connection,
+   * bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The path failures
+   * of {@code enum pr_status} use the same encoding.
+   */
+  private static final ImmutableSet<Integer> PATH_FAILURES =
+      ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /** A disk reports once to each host what others have done, instead of doing what it is asked. */
   private static final int TRIES = 5;
@@ -63,19 +64,57 @@ final class DiskReservations {
   }
 
   /**
-   * Registers this host, whatever key it has: only for a caller that has the disk to itself on this
-   * host.
+   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI
+   * initiator port), which cloned hosts share. Replacing the key of another node would make that
+   * node look fenced while it can still write, so only a key of the same node is replaced.
+   *
+   * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity has another node's key
    */
-  void register(long key) throws DeviceException {
-    if (!register(0, key, 0) && !register(key, key, IGNORE_KEY)) {
-      throw new DeviceException(
-          IoFailure.BUSY, name + ": the disk does not let this host register");
+  void register(ReservationKey own) throws DeviceException {
+    // Another node may preempt the old key between any two of these commands.
+    for (int attempt = 0; attempt < TRIES; attempt++) {
+      if (change(0, own.number()) || replaceEarlierKey(own)) {
+        return;
+      }
     }
+    for (long key : keys()) {
+      // Replacing a key with itself changes nothing, and succeeds only for the key's host.
+      if (own.isKin(key) && change(key, key)) {
+        throw sharedIdentity(own.kin(key));
+      }
+    }
+    throw new DeviceException(IoFailure.BUSY, name + ": the disk does not let this host register");
+  }
+
+  private boolean replaceEarlierKey(ReservationKey own) throws DeviceException {
+    for (long key : keys()) {
+      if (own.isKin(key) && own.kin(key).node() == own.node() && change(key, own.number())) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private DeviceException sharedIdentity(ReservationKey other) {
+    String identity =
+        nvme.isPresent()
+            ? "NVMe host ID (/etc/nvme/hostid and hostnqn)"
+            : "initiator name (for iSCSI, /etc/iscsi/initiatorname.iscsi)";
+    String removal =
+        nvme.isPresent()
+            ? "nvme resv-register --rrega=1 --crkey"
+            : "sg_persist --out --register --param-rk";
+    return new DeviceException(
+        IoFailure.BUSY,
+        ("%s: this host's identity is already registered with key %s, so the disk could not fence the two nodes separately."
+                + " If this host is a clone, give it its own %s and reconnect the disk."
+                + " If that node ran on this host and has stopped, remove its key: %s=0x%x %s")
+            .formatted(name, other, identity, removal, other.number(), ShellWord.of(name)));
   }
 
   /** Gives this host another key; false if it does not have the old one. */
   boolean change(long old, long next) throws DeviceException {
-    return register(old, next, 0);
+    return ask("registering with", REGISTER, old, next, 0);
   }
 
   /** Takes this host's registration away, if it has this key. */
@@ -87,10 +126,6 @@ final class DiskReservations {
     }
   }
 
-  private boolean register(long old, long next, int flags) throws DeviceException {
-    return ask("registering with", REGISTER, old, next, flags);
-  }
-
   /**
    * From now on only registered hosts can write; false if this host is not registered, or if
    * somebody has reserved the disk in another way.
@@ -100,7 +135,9 @@ final class DiskReservations {
       MemorySegment reservation = arena.allocate(16, 8);
       reservation.set(JAVA_LONG, 0, own);
       reservation.set(JAVA_INT, 8, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
-      return ask("reserving", RESERVE, reservation);
+      // Linux's NVMe target returns a conflict to all registrants but the one that reserved first.
+      return ask("reserving", RESERVE, reservation)
+          || (nvme.isPresent() && nvme.get().isHeldBy(own));
     }
   }
 
@@ -139,6 +176,9 @@ final class DiskReservations {
     if (result < 0) {
       throw failed(result, what + " " + name);
     }
+    if (isPathFailure(result)) {
+      throw unreachable(what + " " + name, "status 0x%x".formatted(result));
+    }
     if (result > 0) {
       throw new DeviceException(
           IoFailure.OTHER,
@@ -147,8 +187,22 @@ final class DiskReservations {
     return true;
   }
 
-  static boolean isConflict(int result) {
-    return (result & SCSI_STATUS) == CONFLICT || (result & NVME_STATUS) == NVME_CONFLICT;
+  /** Older kernels return the status of the NVMe command instead of an {@code enum pr_status}. */
+  private boolean isConflict(int result) {
+    return nvme.isPresent()
+        ? result == CONFLICT || NvmeKeys.isConflict(result)
+        : (result & SCSI_STATUS) == CONFLICT;
+  }
+
+  private boolean isPathFailure(int result) {
+    return PATH_FAILURES.contains((result >> 16) & 0xff)
+        || (nvme.isPresent() && NvmeKeys.isUnreachable(result));
+  }
+
+  /** Returns the failure of a command that did not reach the disk, or whose response was lost. */
+  static DeviceException unreachable(String what, String cause) {
+    return new DeviceException(
+        IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(what, cause));
   }
 
   /** Of a call about reservations. */
@@ -157,6 +211,12 @@ final class DiskReservations {
       return new DeviceException(
           IoFailure.READ_ONLY,
           what + ": not permitted; reservations need root, or CAP_SYS_ADMIN and CAP_SYS_RAWIO");
+    }
+    if (Errno.EAGAIN.is(result)) {
+      return unreachable(what, "it has no usable path");
+    }
+    if (Errno.EINTR.is(result)) {
+      return unreachable(what, "the driver cancelled the command");
     }
     return Errno.exception(result, what);
   }

@@ -37,6 +37,18 @@ final class NvmeKeys {
   /** With host identifiers of 128 bits, which some controllers need and others do not know. */
   private static final int EXTENDED = 1;
 
+  /** The offset of the reservation type in a report. */
+  private static final int TYPE_AT = 4;
+
+  /** The mask for the status code and its type, without flags such as "do not retry". */
+  private static final int STATUS = 0x7ff;
+
+  private static final int STATUS_TYPE = 0x700;
+  private static final int PATH_RELATED = 0x300;
+  private static final int INVALID_NAMESPACE = 0x0b;
+  private static final int NAMESPACE_NOT_READY = 0x82;
+  private static final int CONFLICT = 0x83;
+
   private static final int MOST_KEYS = 1023;
   private static final int TIMEOUT_MILLIS = 30_000;
 
@@ -53,6 +65,9 @@ final class NvmeKeys {
   /** Empty if it is no NVMe disk. */
   static Optional<NvmeKeys> of(String name, DiskCalls disk) throws DeviceException {
     int namespace = disk.ioctl(ID, MemorySegment.NULL);
+    if (Errno.EAGAIN.is(namespace)) {
+      throw DiskReservations.failed(namespace, "identifying " + name);
+    }
     return namespace > 0 ? Optional.of(new NvmeKeys(name, disk, namespace)) : Optional.empty();
   }
 
@@ -70,22 +85,36 @@ final class NvmeKeys {
 
   /** Those of all hosts that are registered. */
   Set<Long> read() throws DeviceException {
+    return report().keys();
+  }
+
+  /** Returns whether the key is registered and all registrants hold the reservation. */
+  boolean isHeldBy(long key) throws DeviceException {
+    Report report = report();
+    return report.type() == DiskReservations.WRITE_EXCLUSIVE_ALL_REGISTRANTS
+        && report.keys().contains(key);
+  }
+
+  /** The type of the reservation, or 0 if there is none, and the keys at the same moment. */
+  private record Report(int type, Set<Long> keys) {}
+
+  private Report report() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment report = arena.allocate(64L * (1 + MOST_KEYS), 8);
       int dwords = (int) report.byteSize() / 4 - 1;
       if (command(IO_COMMAND, REPORT, report, dwords, EXTENDED) == 0) {
-        return keys(report, 64, 8);
+        return decode(report, 64, 8);
       }
       int status = command(IO_COMMAND, REPORT, report, dwords, 0);
       if (status != 0) {
         throw refused("does not list its registered keys", status);
       }
-      return keys(report, 24, 16);
+      return decode(report, 24, 16);
     }
   }
 
   /** The header has as many bytes as an entry. */
-  private Set<Long> keys(MemorySegment report, int entryBytes, int keyAt) throws DeviceException {
+  private Report decode(MemorySegment report, int entryBytes, int keyAt) throws DeviceException {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));
     if (count > MOST_KEYS) {
       throw new DeviceException(
@@ -95,7 +124,7 @@ final class NvmeKeys {
     for (long entry = 1; entry <= count; entry++) {
       found.add(report.get(JAVA_LONG, entry * entryBytes + keyAt));
     }
-    return found.build();
+    return new Report(report.get(JAVA_BYTE, TYPE_AT), found.build());
   }
 
   /** Takes this host's registration away; does nothing if it has another key, or none. */
@@ -104,7 +133,7 @@ final class NvmeKeys {
       MemorySegment keys = arena.allocate(16, 8);
       keys.set(JAVA_LONG, 0, own);
       int status = command(IO_COMMAND, REGISTER, keys, UNREGISTER, 0);
-      if (status != 0 && !DiskReservations.isConflict(status)) {
+      if (status != 0 && !isConflict(status)) {
         throw refused("does not end this host's registration", status);
       }
     }
@@ -123,11 +152,26 @@ final class NvmeKeys {
       command.set(JAVA_INT, 44, second);
       command.set(JAVA_INT, 64, TIMEOUT_MILLIS);
       int result = disk.ioctl(call, command);
+      String what = "asking %s for its reservations".formatted(name);
       if (result < 0) {
-        throw DiskReservations.failed(result, "asking %s for its reservations".formatted(name));
+        throw DiskReservations.failed(result, what);
+      }
+      if (isUnreachable(result)) {
+        throw DiskReservations.unreachable(what, "NVMe status 0x%x".formatted(result));
       }
       return result;
     }
+  }
+
+  static boolean isConflict(int status) {
+    return (status & STATUS) == CONFLICT;
+  }
+
+  /** Returns whether a status means that this host has lost its access to the namespace. */
+  static boolean isUnreachable(int status) {
+    return (status & STATUS_TYPE) == PATH_RELATED
+        || (status & STATUS) == INVALID_NAMESPACE
+        || (status & STATUS) == NAMESPACE_NOT_READY;
   }
 
   private DeviceException refused(String what, int status) {

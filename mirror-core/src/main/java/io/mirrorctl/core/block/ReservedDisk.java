@@ -35,7 +35,8 @@ import java.util.stream.Collectors;
  *
  * <p>Not covered: a node that dies while it fences another one, whose requests stay in the disk for
  * longer than a session timeout; an NVMe disk that goes on with a command that it was to abort,
- * which the standard allows; keys that an operator removes while nodes use the disk.
+ * which the standard allows; keys that an operator removes while nodes use the disk; a cloned host
+ * that registers after its twin was fenced, or under the same node name.
  *
  * <p>Threading: any thread.
  */
@@ -137,7 +138,7 @@ public final class ReservedDisk implements FencingDevice {
       boolean guards = keys.stream().map(own::kin).anyMatch(ReservationKey::guards);
       var reserved = new ReservedDisk(disk, reservations, guards ? own.guarding() : own, env);
       disk.atEnd(reserved::leave);
-      reservations.register(reserved.own.number());
+      reservations.register(reserved.own);
       // better now than when somebody is dead
       var _ = reservations.preempt(reserved.own.number(), NOBODYS);
       return reserved;
@@ -195,7 +196,7 @@ public final class ReservedDisk implements FencingDevice {
     if (isAlone && others.stream().anyMatch(ReservationKey::guards)) {
       last.unregister(leaving.number());
     } else {
-      var _ = last.change(leaving.number(), own.number());
+      var _ = last.change(leaving.number(), own.busy(false).number());
     }
     return isAlone;
   }
@@ -253,13 +254,17 @@ public final class ReservedDisk implements FencingDevice {
    * that: its own key shows that it is waiting.
    */
   private boolean areOut(Map<Integer, Long> victims) throws DeviceException {
-    List<ReservationKey> keys = kin(reservations);
+    List<ReservationKey> keys = refreshKeys();
     List<ReservationKey> found = keys.stream().filter(key -> key.isUpTo(victims)).toList();
     if (!found.isEmpty()) {
       become(own.busy(true).guarding());
       for (ReservationKey victim : found) {
         var _ = reservations.preempt(own.number(), victim.number());
       }
+      become(own.busy(false));
+      return false;
+    }
+    if (own.busy()) { // A lost path interrupted this node's previous attempt.
       become(own.busy(false));
       return false;
     }
@@ -275,8 +280,25 @@ public final class ReservedDisk implements FencingDevice {
     return true;
   }
 
+  /**
+   * Reads the keys and updates this node's own, which a command may have changed without a
+   * response.
+   */
+  private List<ReservationKey> refreshKeys() throws DeviceException {
+    List<ReservationKey> keys = kin(reservations);
+    for (ReservationKey key : keys) {
+      if (key.node() == own.node() && key.incarnation() == own.incarnation()) {
+        own = key;
+      }
+    }
+    return keys;
+  }
+
   private void become(ReservationKey next) throws DeviceException {
-    checkRegistered(reservations.change(own.number(), next.number()));
+    // A command that is retried after a lost response conflicts with its own first attempt.
+    checkRegistered(
+        reservations.change(own.number(), next.number())
+            || reservations.keys().contains(next.number()));
     own = next;
   }
 
@@ -284,6 +306,7 @@ public final class ReservedDisk implements FencingDevice {
     turn.lock();
     try {
       if (!reserved) {
+        var _ = refreshKeys();
         checkRegistered(reservations.reserve(own.number()));
         reserved = true;
       }
@@ -330,6 +353,11 @@ public final class ReservedDisk implements FencingDevice {
   @Override
   public long remeasure() throws IOException {
     return disk.remeasure();
+  }
+
+  @Override
+  public Optional<String> checkPath() throws IOException {
+    return disk.checkPath();
   }
 
   @Override

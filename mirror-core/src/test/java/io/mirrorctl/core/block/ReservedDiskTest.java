@@ -17,13 +17,26 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
 
+@ParameterizedClass(name = "nvme={0}")
+@ValueSource(booleans = {false, true})
 class ReservedDiskTest {
   private static final UUID CLUSTER = new UUID(0x1234_5678_9abc_def0L, 42);
 
   private final List<String> writers = new ArrayList<>();
   private final SharedLun lun =
       new SharedLun(Runnable::run, Runnable::run, (host, _) -> writers.add(host));
+
+  private final boolean nvme;
+
+  ReservedDiskTest(boolean nvme) {
+    this.nvme = nvme;
+    if (nvme) {
+      lun.useNvme();
+    }
+  }
 
   private ReservedDisk open(String host, int node, long incarnation) throws IOException {
     return ReservedDisk.of(lun.path(host, Runnable::run), key(node, incarnation), Env.system());
@@ -117,7 +130,7 @@ class ReservedDiskTest {
     var a = ReservedDisk.of(busy.path("a", Runnable::run), key(1, 5), Env.system());
     var reservations = new DiskReservations("b", busy.path("b", Runnable::run));
     ReservationKey other = key(2, 6);
-    reservations.register(other.busy(true).number());
+    reservations.register(other.busy(true));
     var over = new AtomicBoolean();
     commands.set(0);
     ends.set(() -> {
@@ -199,6 +212,62 @@ class ReservedDiskTest {
     assertThatThrownBy(() -> ReservedDisk.open(file, key(1, 1), Env.system()))
         .hasMessageContaining("a regular file")
         .hasMessageContaining("--fence exec:CMD");
+  }
+
+  @Test
+  void aReservationOfAnotherTypeIsNotAccepted() throws Exception {
+    open("a", 1, 5);
+    ReservedDisk b = open("b", 2, 6);
+    lun.reserveForRegistrantsOnly("a");
+
+    assertThatThrownBy(() -> write(b)).hasMessageContaining("has reserved it");
+    assertThat(writers).isEmpty();
+  }
+
+  @Test
+  void aClonedHostIsRefusedAndItsTwinCanStillBeFenced() throws Exception {
+    ReservedDisk a = open("a", 1, 5);
+    ReservedDisk c = open("c", 3, 6);
+    write(a);
+
+    assertThatThrownBy(() -> open("a", 2, 7))
+        .hasMessageContainingAll("of node 1", "clone", nvme ? "/etc/nvme/hostid" : "initiatorname");
+
+    assertThat(lun.keys()).containsEntry("a", key(1, 5).number());
+    c.fence(Map.of(1, 5L));
+    assertRefused(a);
+  }
+
+  @Test
+  void aFenceThatLosesItsPathAtAnyCommandFinishesBeforeTheNextWrite() throws Exception {
+    int[][] results =
+        nvme
+            ? new int[][] {{0x10000, 0x370}, {0x371, 0x371}, {0x4302, 0x4302}, {-11, -11}, {-4, -4}}
+            : new int[][] {{0x10000, 0x01}, {0xe0000, 0x0e}, {0xf0000, 0x0f}};
+    for (int[] result : results) {
+      for (int after = 0; after < 5; after++) {
+        fenceDuring(new SharedLun.Outage(after, false, result[0], result[1]));
+        fenceDuring(new SharedLun.Outage(after, true, result[0], result[1]));
+      }
+    }
+  }
+
+  private void fenceDuring(SharedLun.Outage outage) throws IOException {
+    lun.clear();
+    ReservedDisk a = open("a", 1, 5);
+    ReservedDisk b = open("b", 2, 6);
+    write(a);
+    lun.losePath("b", outage);
+
+    assertThat(b.fence(Map.of(1, 5L))).as("%s", outage).isEqualTo(FencingDevice.Fence.BEFORE_USE);
+    assertThatThrownBy(() -> write(b))
+        .isInstanceOfSatisfying(
+            DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));
+
+    lun.restorePath("b");
+    write(b);
+    assertRefused(a);
+    assertThat(lun.keys()).as("%s", outage).isEqualTo(Map.of("b", key(2, 6).guarding().number()));
   }
 
   @Test

@@ -4,11 +4,13 @@ import static java.lang.foreign.ValueLayout.ADDRESS;
 import static java.lang.foreign.ValueLayout.JAVA_BYTE;
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.lang.foreign.ValueLayout.JAVA_LONG;
+import static java.lang.foreign.ValueLayout.JAVA_SHORT;
 
 import io.mirrorctl.core.env.Invariant;
 import java.io.IOException;
 import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -28,10 +30,16 @@ import java.util.function.Supplier;
  * target keeps them. Taking a key away and ending what is under way for it are two moments: another
  * host can look in between.
  *
+ * <p>After {@link #useNvme}, it is a namespace of Linux's NVMe target behind Linux's NVMe driver. A
+ * host name stands for a host identity, so two paths with the same name model cloned hosts.
+ *
  * <p>What a host has sent is done by the disk, whatever becomes of the host.
  */
 public final class SharedLun {
   private static final int CONFLICT = 0x118;
+  private static final int PR_CONFLICT = 0x18;
+  private static final int NVME_CONFLICT = 0x4083;
+  private static final int NVME_HOST_ID_INCONSISTENT = 0x4018;
   private static final int EBADE = -52;
   private static final int ENOTTY = -25;
   private static final int REGISTRANTS_ONLY = 3;
@@ -46,6 +54,8 @@ public final class SharedLun {
   /** Writes of each host that it has no answer to. */
   private final Map<String, Integer> unanswered = new HashMap<>();
 
+  private final Map<String, Outage> outages = new HashMap<>();
+  private boolean nvme;
   private int type;
   private String holder = "";
 
@@ -67,6 +77,35 @@ public final class SharedLun {
     this.time = time;
     this.medium = medium;
     this.written = written;
+  }
+
+  /** Turns the disk into an NVMe namespace. Call this before a host opens it. */
+  public void useNvme() {
+    nvme = true;
+  }
+
+  /**
+   * A lost path.
+   *
+   * @param after the number of commands that succeed first
+   * @param executes whether the disk still executes the first command that fails
+   * @param result what the ioctls of {@code linux/pr.h} return
+   * @param passthrough what NVMe passthrough commands return, or the host status of {@code SG_IO}
+   */
+  record Outage(int after, boolean executes, int result, int passthrough) {}
+
+  void losePath(String host, Outage outage) {
+    outages.put(host, outage);
+  }
+
+  void restorePath(String host) {
+    outages.remove(host);
+  }
+
+  /** Reserves the disk with another type, as a different program on a registered host might. */
+  void reserveForRegistrantsOnly(String host) {
+    type = REGISTRANTS_ONLY;
+    holder = host;
   }
 
   /** The keys of all who are registered, by host. */
@@ -96,6 +135,15 @@ public final class SharedLun {
 
   private int register(String host, long old, long next, boolean ignores) {
     long registered = keys.getOrDefault(host, 0L);
+    if (nvme) {
+      // The driver sends "register" if the old key is 0, and "replace" otherwise. Neither
+      // unregisters.
+      if (old == 0 ? keys.containsKey(host) && registered != next : !ignores && old != registered) {
+        return CONFLICT;
+      }
+      keys.put(host, next);
+      return 0;
+    }
     if (!ignores && old != registered) {
       return CONFLICT;
     }
@@ -103,10 +151,24 @@ public final class SharedLun {
       keys.put(host, next);
       return 0;
     }
+    return unregister(host);
+  }
+
+  private int unregister(String host) {
     keys.remove(host);
+    passOnReservation();
     boolean held = type == ALL_REGISTRANTS ? !keys.isEmpty() : !holder.equals(host);
     type = held ? type : 0;
     return 0;
+  }
+
+  /**
+   * Linux's NVMe target always records one holder, and chooses the oldest registrant as the next.
+   */
+  private void passOnReservation() {
+    if (type == ALL_REGISTRANTS && !keys.containsKey(holder)) {
+      holder = keys.keySet().stream().findFirst().orElse("");
+    }
   }
 
   private boolean isRegistered(String host, long key) {
@@ -116,7 +178,7 @@ public final class SharedLun {
   private int reserve(String host, long key, int wanted) {
     if (!isRegistered(host, key)
         || (type != 0 && type != wanted)
-        || (type != 0 && type != ALL_REGISTRANTS && !holder.equals(host))) {
+        || (type != 0 && (nvme || type != ALL_REGISTRANTS) && !holder.equals(host))) {
       return CONFLICT;
     }
     if (type == 0) {
@@ -137,6 +199,7 @@ public final class SharedLun {
       return CompletableFuture.completedFuture(CONFLICT);
     }
     victims.forEach(keys::remove);
+    passOnReservation();
     if (type == REGISTRANTS_ONLY && victims.contains(holder)) {
       type = wanted;
       holder = host;
@@ -216,9 +279,78 @@ public final class SharedLun {
     }
 
     private int call(long request, MemorySegment argument) {
-      if (request == ScsiQuestion.SG_IO) {
-        return reserveIn(argument);
+      Outage outage = outages.get(host);
+      if (outage == null) {
+        return execute(request, argument);
       }
+      outages.put(
+          host, new Outage(outage.after - 1, outage.executes, outage.result, outage.passthrough));
+      if (outage.after > 0) {
+        return execute(request, argument);
+      }
+      if (outage.after == 0 && outage.executes) {
+        int _ = execute(request, argument);
+      }
+      if (request == ScsiQuestion.SG_IO) {
+        argument.set(JAVA_SHORT, 68, (short) outage.passthrough);
+        return 0;
+      }
+      return request == NvmeKeys.IO_COMMAND ? outage.passthrough : outage.result;
+    }
+
+    private int execute(long request, MemorySegment argument) {
+      if (!nvme) {
+        return request == ScsiQuestion.SG_IO ? reserveIn(argument) : reserveOut(request, argument);
+      }
+      if (request == NvmeKeys.ID) {
+        return 1;
+      }
+      if (request == NvmeKeys.IO_COMMAND || request == NvmeKeys.ADMIN_COMMAND) {
+        return passthrough(argument);
+      }
+      int result = reserveOut(request, argument);
+      return result == CONFLICT ? PR_CONFLICT : result;
+    }
+
+    @SuppressWarnings("restricted") // The command contains a pointer to its data.
+    private int passthrough(MemorySegment command) {
+      MemorySegment data = command.get(ADDRESS, 24).reinterpret(command.get(JAVA_INT, 36));
+      return switch (command.get(JAVA_BYTE, 0)) {
+        case 0x06 -> {
+          data.set(JAVA_BYTE, 31, (byte) 0xfe);
+          yield 0;
+        }
+        case 0x0d -> {
+          Invariant.check(command.get(JAVA_INT, 40) == 1, "the action is not Unregister");
+          long key = data.get(JAVA_LONG, 0);
+          yield ask(() ->
+              CompletableFuture.completedFuture(
+                  isRegistered(host, key) ? unregister(host) : NVME_CONFLICT));
+        }
+        case 0x0e -> {
+          if (command.get(JAVA_INT, 44) != 1) {
+            yield NVME_HOST_ID_INCONSISTENT;
+          }
+          data.asByteBuffer().put(ask(() -> CompletableFuture.completedFuture(extendedReport())));
+          yield 0;
+        }
+        default -> throw new AssertionError("unexpected NVMe command");
+      };
+    }
+
+    private ByteBuffer extendedReport() {
+      ByteBuffer report =
+          ByteBuffer.allocate(64 * (1 + keys.size())).order(ByteOrder.LITTLE_ENDIAN);
+      report.put(4, (byte) type).putShort(5, (short) keys.size());
+      int entry = 0;
+      for (long key : keys.values()) {
+        entry += 64;
+        report.putLong(entry + 8, key);
+      }
+      return report;
+    }
+
+    private int reserveOut(long request, MemorySegment argument) {
       int number = (int) (request & 0xff);
       int bytes = number == 201 ? 16 : 24;
       if (request != (1L << 30 | (long) bytes << 16 | 'p' << 8 | number)) {

@@ -70,6 +70,9 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
             task -> simulation.afterNanos(latency(15_000_000, 2), task),
             task -> simulation.afterNanos(latency(400_000_000, 4), task),
             (_, data) -> written(new Id((int) data.getLong(0), data.getLong(8))));
+    if (seed % 2 == 1) {
+      lun.useNvme();
+    }
     for (int node = 1; node <= nodes; node++) {
       hosts.add(new Host(node));
     }
