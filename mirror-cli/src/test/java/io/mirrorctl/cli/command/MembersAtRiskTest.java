@@ -88,9 +88,8 @@ class MembersAtRiskTest {
       throws IOException {
     String alert = alerts.stream().filter(one -> one.contains(text)).findFirst().orElseThrow();
     String command =
-        Splitter.on('`')
-            .splitToList(alert)
-            .get(1)
+        alert
+            .substring(alert.lastIndexOf("mirrorctl "))
             .replace("'", "")
             .replace("NEW", rig.file(newName, NodeRig.DISK_BYTES).toString());
     succeed(rig, Splitter.on(' ').splitToStream(command).skip(1).toArray());

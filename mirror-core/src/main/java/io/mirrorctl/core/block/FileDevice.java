@@ -62,6 +62,7 @@ public final class FileDevice implements KernelDisk {
   private final BlockSizes sizes;
   private final Allocation allocation;
   private final boolean readOnly;
+  private final boolean inMemory;
   private final AtomicLong sizeBytes;
 
   /** As far as is known: a disk may turn out to refuse a command that it has advertised. */
@@ -87,6 +88,7 @@ public final class FileDevice implements KernelDisk {
     this.io = new BlockingIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
     this.openedPath = new OpenedPath(path, file, readOnly);
+    this.inMemory = openedPath.isInMemory();
     this.allocation =
         file.status().isBlockDevice()
             ? DiskAllocation.of(file.status(), access, this)
@@ -159,6 +161,11 @@ public final class FileDevice implements KernelDisk {
   @Override
   public Set<DeviceFeature> features() {
     return features;
+  }
+
+  /** Returns whether the data is stored only in memory, so that a reboot erases it. */
+  public boolean isInMemory() {
+    return inMemory;
   }
 
   /** Whether I/O goes past the page cache. */

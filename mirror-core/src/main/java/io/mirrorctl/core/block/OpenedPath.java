@@ -16,6 +16,10 @@ final class OpenedPath {
   /** The kernel appends this to the name of an open file that has been unlinked. */
   private static final String DELETED = " (deleted)";
 
+  private static final int TMPFS_MAGIC = 0x01021994;
+  private static final int RAMFS_MAGIC = 0x858458f6;
+  private static final int RAM_DISK_MAJOR = 1;
+
   private final Path path;
   private final FileStatus opened;
   private final int descriptor;
@@ -53,6 +57,16 @@ final class OpenedPath {
     return isUnlinked(currentName()) && Files.getAttribute(path, "unix:nlink").equals(0)
         ? Optional.of(describeDeleted("deleted"))
         : Optional.empty();
+  }
+
+  /** Returns whether the open file is on tmpfs or ramfs, or is a RAM disk or a zram device. */
+  boolean isInMemory() {
+    if (opened.isBlockDevice()) {
+      return opened.deviceMajor() == RAM_DISK_MAJOR
+          || Files.exists(Path.of("/sys/dev/block", deviceNumber(), "comp_algorithm"));
+    }
+    int magic = (int) Libc.fileSystemMagic(descriptor);
+    return magic == TMPFS_MAGIC || magic == RAMFS_MAGIC;
   }
 
   private boolean isPermitted() {

@@ -94,6 +94,15 @@ class OpenedPathTest {
   }
 
   @Test
+  void aFileInMemoryIsRecognizedButIsNoFault() throws Exception {
+    try (var _ = MountedDirectory.ramfs(file.getParent());
+        FileDevice disk = open(Files.write(file, new byte[4096]))) {
+      assertThat(disk.isInMemory()).isTrue();
+      assertThat(disk.checkPath()).isEmpty();
+    }
+  }
+
+  @Test
   void aDeletedFileBehindABindMountIsReported() throws IOException {
     HostNeeds.requireRoot();
     shell("touch volume && mount --bind my*/a volume");

@@ -8,6 +8,7 @@ import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.Versions;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -30,7 +31,9 @@ class VersionOverflowTest {
   @BeforeEach
   void start(@TempDir Path directory) throws Exception {
     server = new ZooKeeperServer(directory.toFile(), directory.toFile(), 3000);
-    var listener = ServerCnxnFactory.createFactory(new InetSocketAddress("127.0.0.1", 0), 10);
+    var listener =
+        ServerCnxnFactory.createFactory(
+            new InetSocketAddress(InetAddress.ofLiteral("127.0.0.1"), 0), 10);
     sessions.<AutoCloseable>also(server.getTxnLogFactory()::close);
     sessions.<AutoCloseable>also(listener::shutdown);
     listener.startup(server);

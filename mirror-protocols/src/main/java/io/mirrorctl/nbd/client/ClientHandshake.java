@@ -117,9 +117,7 @@ final class ClientHandshake {
     return Optional.of(choose(Nbd.OPT_GO, structured, OptionalInt.empty()));
   }
 
-  /**
-   * Asks why the export would not survive a restart, and disconnects. Older servers report nothing.
-   */
+  /** Asks why the export would not survive a restart, and disconnects. */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
@@ -132,10 +130,12 @@ final class ClientHandshake {
           Optional.of(CharMatcher.javaIsoControl().replaceFrom(UTF_8.decode(reply.data()), '?'));
       reply = server.reply(Nbd.OPT_CHECK_PATH);
     }
-    if (!reply.isAck() && reply.type() != Nbd.REP_ERR_UNSUP) {
-      throw refused(reply);
-    }
     server.abort();
+    if (!reply.isAck()) {
+      throw reply.type() == Nbd.REP_ERR_UNSUP
+          ? unsupported("the server does not check its path")
+          : refused(reply);
+    }
     return fault;
   }
 

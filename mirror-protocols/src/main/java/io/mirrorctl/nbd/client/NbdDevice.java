@@ -26,7 +26,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * An export of an NBD server as a device.
@@ -59,7 +58,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(ZERO_BYTES).asReadOnlyBuffer();
 
   private final String name;
-  private final ClientSession.Setup setup;
+  private final ServerPathCheck pathCheck;
   private final ServerLink link;
   private final ServerExport export;
 
@@ -71,7 +70,7 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
 
   private NbdDevice(ClientSession.Setup setup, ServerLink link) {
     this.name = setup.uri().toString();
-    this.setup = setup;
+    this.pathCheck = new ServerPathCheck(setup, link);
     this.link = link;
     this.export = link.export();
     this.features = Set.copyOf(export.features(setup.config().readOnly()));
@@ -176,22 +175,9 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
     return link.status().connection() == NbdStatus.Connection.CONNECTED;
   }
 
-  /** Queries a disk server over a separate connection. Other NBD servers are not contacted. */
   @Override
   public Optional<String> checkPath() throws IOException {
-    if (!link.export().endsSessions()) {
-      return Optional.empty();
-    }
-    if (!isConnected()) {
-      throw new DeviceException(IoFailure.GONE, name + ": there is no connection");
-    }
-    var fault = new AtomicReference<Optional<String>>();
-    Deadline deadline = setup.connectDeadline();
-    ClientSocket.call(
-        setup.uri().address(),
-        deadline,
-        socket -> fault.set(setup.greet(socket, deadline).checkPath()));
-    return fault.get().map(text -> "on its disk server, " + text);
+    return pathCheck.check();
   }
 
   @Override

@@ -51,6 +51,7 @@ public final class ArrayReports {
         sync,
         Stream.of(
                 array.risks().notices().stream(),
+                array.risks().memoryNotices(),
                 array.notices().stream(),
                 array.namesake().stream(),
                 gap.stream(),

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.PathMonitor;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
@@ -93,6 +94,19 @@ public final class MemberRisks {
         .filter(member -> !(member.state() instanceof MemberState.Faulty));
   }
 
+  /**
+   * Returns a notice for each local member in memory. That is often intended, so it raises no
+   * alert.
+   */
+  Stream<String> memoryNotices() {
+    return monitors.keySet().stream()
+        .filter(disk -> disk instanceof FileDevice file && file.isInMemory())
+        .map(disk ->
+            "%s is stored in memory, so a reboot erases it. To keep the data, run: mirrorctl replace %s %s --with NEW --wait"
+                .formatted(disk.name(), name, ShellWord.of(disk.name())))
+        .sorted();
+  }
+
   private Optional<String> describe(BlockDevice disk, String fault) {
     return usedMembers()
         .filter(member -> member.disk().equals(disk.name()))
@@ -106,10 +120,10 @@ public final class MemberRisks {
       return "Keep the array running until the path is restored or the data has been copied.";
     }
     if (state instanceof MemberState.Spare) {
-      return "This spare holds no data. To remove it, run `mirrorctl remove %s %s`."
+      return "This spare holds no data. To remove it, run: mirrorctl remove %s %s"
           .formatted(name, quoted);
     }
-    return "Do not stop the array, its nodes or its disk servers yet. To save the data%s, provide an empty disk of %d bytes under a new name and run `mirrorctl replace %s %s --with NEW --wait`."
+    return "Do not stop the array, its nodes or its disk servers yet. To save the data%s, provide an empty disk of %d bytes under a new name and run: mirrorctl replace %s %s --with NEW --wait"
         .formatted(
             state instanceof MemberState.InSync ? "" : " after the rebuild",
             disk.sizeBytes(),

@@ -44,7 +44,7 @@ public final class ServedDisk extends MeteredDevice {
         .ifPresent(fault ->
             LOG.log(
                 Level.WARNING,
-                "the disk would not survive a restart: {0} Keep this server running. On a node, `mirrorctl status` shows how to save the data.",
+                "the disk would not survive a restart: {0} Keep this server running. To see how to save the data, run this on a node: mirrorctl status",
                 fault));
   }
 
