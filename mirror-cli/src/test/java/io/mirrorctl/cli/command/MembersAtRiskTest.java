@@ -71,6 +71,10 @@ class MembersAtRiskTest {
   }
 
   private static void assertReported(NodeRig rig, List<String> alerts) throws Exception {
+    Cli.Run status = rig.run("status", "--test");
+    assertThat(status.code()).isOne();
+    assertThat(status.out()).contains("[UU]").contains(alerts);
+    assertThat(rig.run("status", "--json").json().findValue("risks").size()).isEqualTo(3);
     assertThat(rig.run("detail", "m").out()).contains(alerts);
     String metrics = Http.get(rig.node().httpAddress().orElseThrow(), "/metrics").body();
     assertThat(Http.value(metrics, "mirrorctl_array_members_at_risk{array=\"m\"}")).isEqualTo(3);

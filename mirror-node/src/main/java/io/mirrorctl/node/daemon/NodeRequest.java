@@ -71,6 +71,7 @@ import java.util.OptionalLong;
   @JsonSubTypes.Type(value = NodeRequest.Prefer.class, name = "prefer"),
   @JsonSubTypes.Type(value = NodeRequest.RenewLun.class, name = "renew-lun"),
   @JsonSubTypes.Type(value = NodeRequest.ForgetHead.class, name = "forget-head"),
+  @JsonSubTypes.Type(value = NodeRequest.Risks.class, name = "risks"),
   @JsonSubTypes.Type(value = NodeRequest.NbdAddresses.class, name = "nbd-addresses"),
   @JsonSubTypes.Type(value = NodeRequest.DiskIo.class, name = "disk-io")
 })
@@ -439,6 +440,9 @@ public sealed interface NodeRequest<A> {
 
   /** Where the node serves its arrays over NBD, as {@code --nbd} names it. */
   record NbdAddresses() implements NodeRequest<List<String>> {}
+
+  /** Returns, by array, a notice for each member that would not survive a restart. */
+  record Risks() implements NodeRequest<Map<String, List<String>>> {}
 
   /** Reports how requests go to local disks; released nodes do not know it. */
   record DiskIo() implements NodeRequest<DiskIoReport> {}

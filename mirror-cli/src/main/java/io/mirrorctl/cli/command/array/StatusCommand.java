@@ -16,6 +16,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
@@ -49,22 +50,23 @@ public final class StatusCommand extends NodeSubcommand {
       }
       boolean _ = NEVER.await(1, TimeUnit.SECONDS);
     }
-    List<ArraySummary> arrays = look(console);
-    return test.isGiven() && !arrays.stream().allMatch(ArraySummary::hasAllMembers)
-        ? ExitCode.FAILED
-        : ExitCode.DONE;
+    boolean healthy = look(console);
+    return test.isGiven() && !healthy ? ExitCode.FAILED : ExitCode.DONE;
   }
 
-  private List<ArraySummary> look(Console console) throws IOException, InterruptedException {
+  /** Prints the status, and returns whether no member is missing or at risk. */
+  private boolean look(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
     try (var _ = WaitingNotes.with(console, node)) {
       arrays = node.status();
     }
+    Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
     console.print(
-        report(console, arrays, targets(), askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
+        report(
+            console, arrays, risks, targets(), askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
     console.checkOut();
-    return arrays;
+    return risks.isEmpty() && arrays.stream().allMatch(ArraySummary::hasAllMembers);
   }
 
   /**
@@ -75,11 +77,12 @@ public final class StatusCommand extends NodeSubcommand {
   private static Report report(
       Console console,
       List<ArraySummary> arrays,
+      Map<String, List<String>> risks,
       List<TargetStatus> targets,
       @Nullable DiskIoReport diskIo) {
     Report.Builder report = Report.builder();
     if (!console.isForPeople()) {
-      report.items("arrays", arrays.stream().map(array -> summary(array, targets)).toList());
+      report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
       return diskIo == null
           ? report.data("diskIo", null).build()
           : report.group("diskIo", diskIo(diskIo)).build();
@@ -109,6 +112,9 @@ public final class StatusCommand extends NodeSubcommand {
                   alias(array),
                   lun(TargetReports.text(array.name(), targets))),
           array.hasAllMembers() ? Tone.PLAIN : array.inSync() > 0 ? Tone.WARNING : Tone.BAD);
+      for (String risk : risks.getOrDefault(array.name(), List.of())) {
+        report.line("  at risk: " + risk, Tone.BAD);
+      }
       array.namesake().ifPresent(notice -> report.line("  note: " + notice, Tone.WARNING));
     }
     if (diskIo != null && !arrays.isEmpty()) {
@@ -133,7 +139,8 @@ public final class StatusCommand extends NodeSubcommand {
         : "  (%s in its superblocks)".formatted(called);
   }
 
-  private static Report summary(ArraySummary array, List<TargetStatus> targets) {
+  private static Report summary(
+      ArraySummary array, Map<String, List<String>> risks, List<TargetStatus> targets) {
     Report.Builder report =
         Report.builder()
             .data("name", array.name())
@@ -147,6 +154,9 @@ public final class StatusCommand extends NodeSubcommand {
             .items("slots", array.slots().stream().map(ArrayReport::slot).toList());
     report.group("sync", array.sync().map(ArrayReport::syncData));
     array.namesake().ifPresent(notice -> report.data("namesake", notice));
+    if (risks.containsKey(array.name())) {
+      report.data("risks", risks.get(array.name()));
+    }
     return report.addAll(TargetReports.lun(array.name(), targets)).build();
   }
 }

@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.Events;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.lang.System.Logger.Level;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -82,6 +83,14 @@ public final class MemberRisks {
   /** Returns a notice for each member at risk. */
   List<String> notices() {
     return byDisk().entrySet().stream().map(risk -> risk.getKey() + " " + risk.getValue()).toList();
+  }
+
+  /** Returns the notices of the arrays that have any, by array name. */
+  public static Map<String, List<String>> notices(Collection<NodeArray> arrays) {
+    Map<String, List<String>> notices = new TreeMap<>();
+    arrays.forEach(array -> notices.put(array.name(), array.risks().notices()));
+    notices.values().removeIf(List::isEmpty);
+    return notices;
   }
 
   /** Returns whether one of an array's notices reports a member at risk. */

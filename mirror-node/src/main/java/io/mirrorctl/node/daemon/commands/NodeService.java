@@ -20,6 +20,7 @@ import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.MemberRisks;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.Scans;
@@ -130,6 +131,7 @@ public final class NodeService {
       case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
+      case NodeRequest.Risks _ -> MemberRisks.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
       case NodeRequest.Config _ -> config.keys();
       case NodeRequest.Members _ -> membership().members();
