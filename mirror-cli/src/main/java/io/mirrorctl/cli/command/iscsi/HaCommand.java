@@ -16,7 +16,7 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "ha",
     description = {
-      "See and move the masters of LUNs that several nodes serve.",
+      "Show and move the masters of LUNs that several nodes serve.",
       "These are the LUNs of targets that were created with --mode."
     },
     synopsisSubcommandLabel = "COMMAND",
@@ -68,13 +68,13 @@ public final class HaCommand extends GroupCommand {
   @Command(
       name = "prefer",
       description =
-          "Choose the preferred node of a LUN. It becomes the master within 30 s if it has the"
-              + " array in use, and again 30 s after it was away.")
+          "Set the preferred node of a LUN. That node becomes the master within 30 s if"
+              + " it has assembled the array, and again 30 s after it returns from an outage.")
   static final class Prefer extends NodeSubcommand {
-    @Parameters(index = "0", paramLabel = "ARRAY", description = "The array that is the LUN.")
+    @Parameters(index = "0", paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;
 
-    @Parameters(index = "1", paramLabel = "NODE", description = "Its name or number.")
+    @Parameters(index = "1", paramLabel = "NODE", description = "The node's name or number.")
     private String head;
 
     @Override
@@ -87,11 +87,11 @@ public final class HaCommand extends GroupCommand {
   @Command(
       name = "renew",
       description =
-          "Serve a LUN again after ZooKeeper has lost its reservations. First stop the hosts that"
-              + " rely on them: afterwards, any initiator can write. If the target has no mode,"
-              + " give the command to the node that serves it.")
+          "Serve a LUN again after ZooKeeper has lost its reservations. First stop the"
+              + " hosts that rely on them, because any allowed initiator can write afterwards."
+              + " If the target has no mode, run the command on the node that serves it.")
   static final class Renew extends NodeSubcommand {
-    @Parameters(paramLabel = "ARRAY", description = "The array that is the LUN.")
+    @Parameters(paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;
 
     @Override
@@ -103,10 +103,11 @@ public final class HaCommand extends GroupCommand {
   @Command(
       name = "forget",
       description =
-          "Forget a node that does not come back. Initiators no longer get its address, and LUNs"
-              + " that prefer it prefer their master instead.")
+          "Forget a node that has been removed permanently. Its address is no longer"
+              + " advertised to initiators, and LUNs that preferred it prefer their current"
+              + " master instead.")
   static final class Forget extends NodeSubcommand {
-    @Parameters(paramLabel = "NODE", description = "Its name or number.")
+    @Parameters(paramLabel = "NODE", description = "The node's name or number.")
     private String head;
 
     @Override

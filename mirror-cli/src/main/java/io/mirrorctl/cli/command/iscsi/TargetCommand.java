@@ -20,8 +20,9 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "target",
     description = {
-      "Offer arrays to iSCSI initiators.",
-      "Changes apply at once, also to initiators that are connected, and outlive the node."
+      "Export arrays to iSCSI initiators.",
+      "Changes take effect immediately, even for connected initiators, and persist"
+          + " across restarts."
     },
     synopsisSubcommandLabel = "COMMAND",
     subcommands = {
@@ -60,9 +61,7 @@ public final class TargetCommand extends GroupCommand {
     }
   }
 
-  @Command(
-      name = "create",
-      description = "Create a target without LUNs that no initiator may use yet.")
+  @Command(name = "create", description = "Create a target with no LUNs and no allowed initiators.")
   public static final class Create extends Change {
     @Option(
         names = "--mode",
@@ -95,20 +94,24 @@ public final class TargetCommand extends GroupCommand {
   @Command(
       name = "map",
       description =
-          "Offer an array as a LUN of a target. From then on, NBD clients can only read it, on every"
-              + " node. To change an option, unmap the LUN and map the array again.")
+          "Export an array as a LUN of a target. The array becomes read-only for NBD"
+              + " clients on every node. To change an option, unmap the LUN and map the array"
+              + " again.")
   public static final class MapLun extends Change {
-    @Parameters(index = "1", paramLabel = "ARRAY", description = "The array, which must be in use.")
+    @Parameters(
+        index = "1",
+        paramLabel = "ARRAY",
+        description = "The array, which must be assembled.")
     private String array;
 
     @Option(
         names = "--lun",
         paramLabel = "N",
         description =
-            "The number of the LUN, 0 to 255. If left out, the array gets the number that it had"
-                + " before, or a new one; new ones follow the order of the list in a configuration"
-                + " file. A number does not go to another array while a connected initiator may still"
-                + " have the old disk open.")
+            "The LUN number, 0 to 255. By default, the array gets its previous number or"
+                + " the lowest number that has never been used. A configuration file assigns new"
+                + " numbers in list order. A number is not reassigned while a connected"
+                + " initiator may still have the old disk open.")
     private Optional<Integer> lun;
 
     @ArgGroup private Provisioning provisioning;
@@ -118,10 +121,11 @@ public final class TargetCommand extends GroupCommand {
       @Option(
           names = "--thin",
           description =
-              "Initiators can give blocks back (UNMAP). The default where the disks can do it.")
+              "Let initiators deallocate blocks (UNMAP). This is the default if the disks"
+                  + " support it.")
       private boolean thin;
 
-      @Option(names = "--thick", description = "Initiators cannot give blocks back.")
+      @Option(names = "--thick", description = "Do not let initiators deallocate blocks.")
       private boolean thick;
     }
 
@@ -134,7 +138,10 @@ public final class TargetCommand extends GroupCommand {
     @Option(
         names = "--block-size",
         paramLabel = "512|4096",
-        description = "Bytes of a block; those of the array if left out.")
+        description =
+            "The logical block size in bytes. The default is the size that the LUN last"
+                + " had, or else the array's sector size. Partition tables and file systems"
+                + " depend on it.")
     private Optional<Integer> blockSize;
 
     @Option(
@@ -147,16 +154,18 @@ public final class TargetCommand extends GroupCommand {
     @Option(
         names = "--atomic",
         description =
-            "Initiators get WRITE ATOMIC, which Linux offers as RWF_ATOMIC from version 6.11 on: it"
-                + " writes up to 256 blocks, and after a crash or a power failure either all or none of"
-                + " them are there. Each such write takes three durable writes, one after another. The"
-                + " LUN is smaller than the array, by about 1 MiB for each node that can use the array"
-                + " at a time. The array cannot grow until you unmap the LUN.")
+            "Enable WRITE ATOMIC, which Linux 6.11 and later offer as RWF_ATOMIC. After a"
+                + " crash or power failure, such a write of up to 256 blocks is either complete"
+                + " or absent. Each one costs three consecutive durable writes. The LUN is"
+                + " smaller than the array by about 1 MiB per node slot, and the array cannot"
+                + " grow until you unmap the LUN.")
     private boolean atomic;
 
     @Option(
         names = "--force",
-        description = "With --atomic: overwrite data at the end of the array.")
+        description =
+            "With --atomic, overwrite data at the end of the array. With --moved, clear"
+                + " reservations that may be outdated.")
     private boolean force;
 
     @ArgGroup private Past past;
@@ -166,15 +175,16 @@ public final class TargetCommand extends GroupCommand {
       @Option(
           names = "--moved",
           description =
-              "The disks were a LUN of another node, and have moved here: go on with its number and"
-                  + " WWID, and with what initiators have reserved.")
+              "The disks have moved here from another node. The LUN keeps its number, WWID"
+                  + " and block size, and any reservations that are recorded on the disks.")
       private boolean moved;
 
       @Option(
           names = "--copy",
           description =
-              "The disks are a copy of another LUN's: give this one a WWID of its own, so that hosts"
-                  + " do not take both for one disk, and nothing reserved.")
+              "The disks are a copy of another LUN's disks. This LUN gets a new WWID, so"
+                  + " that hosts do not treat the two as one disk. It keeps the block size and has"
+                  + " no reservations.")
       private boolean copy;
     }
 
@@ -203,11 +213,11 @@ public final class TargetCommand extends GroupCommand {
   @Command(
       name = "unmap",
       description =
-          "Remove a LUN from a target at once, even if initiators use it. When the command returns,"
-              + " no request of theirs is in flight. The array keeps its data; reservations are"
-              + " lost.")
+          "Remove a LUN from a target immediately, even if initiators are using it."
+              + " When the command returns, none of their requests is in flight. The array"
+              + " keeps its data, but its reservations are cleared.")
   static final class UnmapLun extends Change {
-    @Parameters(index = "1", paramLabel = "LUN", description = "Its number.")
+    @Parameters(index = "1", paramLabel = "LUN", description = "The LUN number.")
     private int lun;
 
     @Override
@@ -225,14 +235,14 @@ public final class TargetCommand extends GroupCommand {
         index = "1",
         paramLabel = "INITIATOR",
         description =
-            "Its name, as in /etc/iscsi/initiatorname.iscsi on Linux; or any, for every initiator"
-                + " that reaches the node.")
+            "The initiator's name, as in /etc/iscsi/initiatorname.iscsi on Linux. Use the"
+                + " word any to allow every initiator that can reach the node.")
     private String initiator;
 
     @Option(
         names = "--chap-user",
         paramLabel = "U",
-        description = "The initiator has to prove by CHAP that it is this user.")
+        description = "Require the initiator to authenticate with CHAP as this user.")
     private Optional<String> user;
 
     @Option(
@@ -247,13 +257,13 @@ public final class TargetCommand extends GroupCommand {
     @Option(
         names = "--mutual-user",
         paramLabel = "U",
-        description = "The target has to prove by CHAP that it is this user.")
+        description = "Authenticate the target to the initiator as this user (mutual CHAP).")
     private Optional<String> mutualUser;
 
     @Option(
         names = "--mutual-secret-file",
         paramLabel = "FILE",
-        description = "File with that user's secret, which must be a different one.")
+        description = "File with the target's secret, which must differ from the initiator's.")
     private Optional<Path> mutualSecret;
 
     @Override
@@ -279,13 +289,15 @@ public final class TargetCommand extends GroupCommand {
   @Command(
       name = "deny",
       description =
-          "Stop an initiator from logging in to a target, and end its sessions. When the command"
-              + " returns, nothing that the initiator has sent takes effect any more.")
+          "Revoke an initiator's access to a target and close its sessions. After the"
+              + " command returns, no request from that initiator can take effect.")
   static final class Deny extends Change {
     @Parameters(
         index = "1",
         paramLabel = "INITIATOR",
-        description = "Its name, or any: all initiators that are not allowed by name.")
+        description =
+            "The initiator's name, or the word any for all initiators that are not"
+                + " allowed by name.")
     private String initiator;
 
     @Override

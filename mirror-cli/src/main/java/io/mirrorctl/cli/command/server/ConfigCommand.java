@@ -18,9 +18,10 @@ import tools.jackson.dataformat.yaml.YAMLWriteFeature;
 @Command(
     name = "config",
     description = {
-      "Print a configuration file for what runs now, or check one.",
-      "It has the options that the node was started with, and its arrays with the disks that they"
-          + " have now: mirrorctl config > n1.yaml, and next time mirrorctl node --config n1.yaml."
+      "Print the running configuration, or check a file.",
+      "The output contains the node's startup options and its current arrays, disks"
+          + " and iSCSI targets. Save it with mirrorctl config > n1.yaml, and use it with"
+          + " mirrorctl node --config n1.yaml."
     })
 public final class ConfigCommand extends NodeSubcommand {
   private static final YAMLMapper YAML =
@@ -33,8 +34,8 @@ public final class ConfigCommand extends NodeSubcommand {
       names = "--check",
       paramLabel = "FILE",
       description =
-          "Only check whether a node can start with this file. Starts nothing, and needs no"
-              + " running node. Exit code 2 if the file is wrong.")
+          "Check whether a node can start with this file, and exit with status 2 if it"
+              + " is invalid. This starts nothing and needs no running node.")
   private Optional<Path> check;
 
   @Override
