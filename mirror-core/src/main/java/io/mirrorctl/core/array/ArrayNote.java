@@ -24,6 +24,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * A note that the array's user keeps on its disks, so that it goes wherever they go. Disks that
  * come later get it, too. Linux and earlier releases leave it alone.
  *
+ * <p>A program that leaves the note alone can make it obsolete. To detect that, a clean stop seals
+ * the note with the array's event count. If the count differs at the next assembly, such a program
+ * has used the array in between.
+ *
  * <p>Threading: any thread. If several nodes use the array, they agree on which of them writes.
  */
 public final class ArrayNote {
@@ -35,8 +39,61 @@ public final class ArrayNote {
   /** Whether anybody on this node has asked for it: else no disk is looked at. */
   private volatile boolean used;
 
+  private final long eventsAtAssembly;
+
   ArrayNote(ArrayParts parts) {
     this.parts = parts;
+    this.eventsAtAssembly = parts.members().current().events();
+  }
+
+  /** Whether a program that does not maintain the note has used the array since it was sealed. */
+  public boolean isStale(Note note) {
+    return note.seal() != 0 && note.seal() != eventsAtAssembly;
+  }
+
+  /**
+   * Takes over the maintenance of an existing note after assembly. An intact seal is removed, so
+   * that the note remains valid if this node crashes. A stale note stays stale until it is
+   * replaced.
+   */
+  public void maintain() throws IOException {
+    if (parts.isReadOnly()) {
+      return;
+    }
+    writing.lock();
+    try {
+      Optional<Note> note = newest().note();
+      if (note.isPresent()) {
+        used = true;
+        if (note.get().seal() != 0 && !isStale(note.get())) {
+          write(note.get().withSeal(0));
+        }
+      }
+    } finally {
+      writing.unlock();
+    }
+  }
+
+  /** Seals the note after the last superblock update of a clean stop. */
+  void seal() {
+    if (!used || parts.cluster().isShared()) {
+      return;
+    }
+    writing.lock();
+    try {
+      Optional<Note> note = newest().note().filter(found -> !isStale(found));
+      MemberSet set = parts.members().current();
+      for (Leg leg : set.inSync()) {
+        Optional<NoteArea> area = area(leg.member());
+        if (note.isPresent() && area.isPresent()) {
+          area.get().write(leg.member().device(), parts.uuid(), note.get().withSeal(set.events()));
+        }
+      }
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: cannot seal the LUN label: {1}", parts.name(), e.getMessage());
+    } finally {
+      writing.unlock();
+    }
   }
 
   /**
@@ -92,12 +149,17 @@ public final class ArrayNote {
    * @return the note's number; 0 if a disk has no room for it, and the note before is taken back
    */
   public long write(String text) throws IOException {
+    return write(text, 0);
+  }
+
+  /** Writes a note like {@link #write(String)}, with {@linkplain Note#attributes attributes}. */
+  public long write(String text, int attributes) throws IOException {
     used = true;
     writing.lock();
     try {
       boolean fits = text.getBytes(UTF_8).length <= NoteArea.MOST_BYTES;
       long number = newest().note().map(Note::number).orElse(0L) + 1;
-      write(new Note(number, fits ? text : ""));
+      write(new Note(number, fits ? text : "", attributes, 0));
       return fits && hasRoom() ? number : 0;
     } finally {
       writing.unlock();

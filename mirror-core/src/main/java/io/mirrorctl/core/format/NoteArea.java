@@ -37,6 +37,8 @@ public record NoteArea(long startSector) {
   private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
   private static final int AT_NUMBER = 40;
   private static final int AT_LENGTH = 48;
+  private static final int AT_ATTRIBUTES = 52;
+  private static final int AT_SEAL = 56;
 
   public NoteArea {
     checkArgument(startSector > 0, "a note at sector %s", startSector);
@@ -47,8 +49,21 @@ public record NoteArea(long startSector) {
    *
    * @param number of two notes the one with the higher number counts
    * @param text empty if the note was taken back
+   * @param attributes bits that the author of the text defines; earlier releases ignore them and
+   *     write 0
+   * @param seal the array's event count when it was stopped with this note up to date, or 0
    */
-  public record Note(long number, String text) {}
+  public record Note(long number, String text, int attributes, long seal) {
+    /** Creates a note without attributes or a seal. */
+    public Note(long number, String text) {
+      this(number, text, 0, 0);
+    }
+
+    /** Returns this note with another seal. Only its first sector differs on disk. */
+    public Note withSeal(long events) {
+      return new Note(number, text, attributes, events);
+    }
+  }
 
   /**
    * The places on a member; empty if there is no room, or something else lies there.
@@ -102,6 +117,8 @@ public record NoteArea(long startSector) {
       ByteBuffer b = HEADER.begin(bytes, length, array);
       b.putLong(AT_NUMBER, note.number());
       b.putInt(AT_LENGTH, text.length);
+      b.putInt(AT_ATTRIBUTES, note.attributes());
+      b.putLong(AT_SEAL, note.seal());
       b.put(HEADER_BYTES, text);
       BlockHeader.seal(b, HEADER_BYTES + text.length);
       device.write(offsetBytes(note.number()), bytes, WriteOption.ONLY_DURABLE);
@@ -122,6 +139,11 @@ public record NoteArea(long startSector) {
     }
     byte[] text = new byte[length];
     b.get(HEADER_BYTES, text);
-    return Optional.of(new Note(b.getLong(AT_NUMBER), new String(text, UTF_8)));
+    return Optional.of(
+        new Note(
+            b.getLong(AT_NUMBER),
+            new String(text, UTF_8),
+            b.getInt(AT_ATTRIBUTES),
+            b.getLong(AT_SEAL)));
   }
 }

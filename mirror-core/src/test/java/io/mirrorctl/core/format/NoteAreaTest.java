@@ -97,4 +97,13 @@ class NoteAreaTest {
       assertThat(AREA.read(disk, ARRAY)).as(Arrays.toString(bad)).isEmpty();
     }
   }
+
+  @Test
+  void theAttributesAndTheSealFillTheEndOfTheHeader() throws IOException {
+    var note = new Note(2, "a", 0x0c09, 0x0102);
+    AREA.write(disk, ARRAY, note);
+    assertThat(disk.peek(AREA.range().startBytes() + 52, 13))
+        .containsExactly(9, 12, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0, 'a');
+    assertThat(AREA.read(disk, ARRAY)).contains(note);
+  }
 }

@@ -27,6 +27,9 @@ final class CardKeeper {
   /** The record as it was kept last; null if the disks have only the identity. */
   private volatile @Nullable LunRecord kept;
 
+  /** Whether the store had no record, so that only the label knows the WWID. */
+  private volatile boolean recordMissing;
+
   CardKeeper(LunCards cards, TargetStore store, TargetRecord target, TargetRecord.Lun lun) {
     this.cards = cards;
     this.store = store;
@@ -47,6 +50,9 @@ final class CardKeeper {
       public Optional<LunRecord> load() throws IOException {
         Optional<LunRecord> found = inner.load();
         found.ifPresent(record -> kept = record);
+        if (found.isEmpty()) {
+          recordMissing = true;
+        }
         return found;
       }
 
@@ -73,7 +79,22 @@ final class CardKeeper {
   }
 
   private void write(LunCards.Place place, LunRecord record) throws IOException {
-    note(place.write(Optional.of(new LunCard(cards.owner(), target, lun.number(), record))));
+    note(place.write(Optional.of(label(record))));
+  }
+
+  private LunCard label(LunRecord record) throws IOException {
+    return LunCard.of(cards.owner(), target, lun, record);
+  }
+
+  /** Returns the WWID to use if the LUN's record is lost: the label's, or else the default. */
+  long fallbackIdentity() {
+    Optional<LunCards.Place> place = cards.of(array);
+    try {
+      Optional<LunCard> card = place.isPresent() ? place.get().read().card() : Optional.empty();
+      return card.map(found -> found.record().identity()).orElseGet(() -> Naa.of(array));
+    } catch (IOException e) {
+      return Naa.of(array); // admits reports the unreadable label.
+    }
   }
 
   private void note(long number) throws IOException {
@@ -117,16 +138,28 @@ final class CardKeeper {
           TargetStatus.foreign(target, lun.number(), lun.array()));
       return false;
     }
+    long labelled = found.card().map(card -> card.record().identity()).orElse(identity);
+    long last = store.lastCard(array);
+    if (recordMissing && labelled != identity && found.number() <= last) {
+      newer.take(LunRecord.first(labelled));
+    }
     LunRecord own = kept;
     if (own == null) {
-      if (found.card().isEmpty()) {
+      if (found.card().isEmpty() || found.card().get().isUnmapped()) {
         write(place, LunRecord.first(identity));
+      } else if (found.card().get().blocks().isEmpty()) {
+        write(place, found.card().get().record());
       }
       return true;
     }
+    // A release without labels leaves a record but no label number. Its record is the newer one.
+    boolean predatesLabels = last == 0 && !recordMissing;
     Optional<LunRecord> onDisks =
-        found.card().filter(card -> !card.isUnmapped()).map(LunCard::record);
-    if (onDisks.isPresent() && found.number() > store.lastCard(array)) {
+        found
+            .card()
+            .filter(card -> !card.isUnmapped() && !(card.stale() && predatesLabels))
+            .map(LunCard::record);
+    if (onDisks.isPresent() && found.number() > last) {
       if (!onDisks.get().equals(own)) {
         LOG.log(
             Level.WARNING,
@@ -135,7 +168,9 @@ final class CardKeeper {
         newer.take(onDisks.get());
       }
       note(found.number());
-    } else if (!onDisks.equals(Optional.of(own))) {
+      own = onDisks.get();
+    }
+    if (!found.card().equals(Optional.of(label(own)))) {
       write(place, own);
     }
     return true;
@@ -151,8 +186,8 @@ final class CardKeeper {
   }
 
   /**
-   * The array is no LUN of this node any more. Its disks keep a WWID that does not follow from its
-   * UUID, and what another node has written there.
+   * Marks the label as unmapped, unless another node has written it. The WWID, the block sizes and
+   * the last owner remain.
    */
   static void takeBack(LunCards cards, TargetStore store, UUID array) throws IOException {
     Optional<LunCards.Place> place = cards.of(array);
@@ -162,12 +197,7 @@ final class CardKeeper {
     try {
       Optional<LunCard> card = place.get().read().card();
       if (card.isPresent() && card.get().owner().equals(cards.owner())) {
-        long identity = card.get().record().identity();
-        replace(
-            place.get(),
-            store,
-            array,
-            identity == Naa.of(array) ? Optional.empty() : Optional.of(LunCard.unmapped(identity)));
+        replace(place.get(), store, array, card.map(LunCard::unmapped));
       }
     } catch (IOException e) {
       LOG.log(

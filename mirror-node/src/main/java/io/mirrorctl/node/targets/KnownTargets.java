@@ -44,6 +44,9 @@ public final class KnownTargets {
 
   private volatile Supplier<Heads> heads = () -> Heads.NONE;
 
+  /** The WWIDs that the cluster has stored for its LUNs, by array. */
+  private volatile Map<UUID, Long> identities = Map.of();
+
   /**
    * An array as a LUN.
    *
@@ -100,6 +103,10 @@ public final class KnownTargets {
   void clusterHas(List<TargetRecord> now, Supplier<Heads> by) {
     records = List.copyOf(now);
     heads = by;
+  }
+
+  void identitiesAre(Map<UUID, Long> stored) {
+    identities = stored;
   }
 
   // what this node serves
@@ -256,7 +263,7 @@ public final class KnownTargets {
 
   private TargetStatus status(
       TargetRecord target, List<String> heads, List<TargetStatus.Session> sessions) {
-    return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit);
+    return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit, identities);
   }
 
   /** The node that serves the targets without a mode, if one does. */

@@ -1,9 +1,11 @@
 package io.mirrorctl.node.targets;
 
+import io.mirrorctl.core.format.NoteArea.Note;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.LunRecordCodec;
 import java.io.IOException;
 import java.util.List;
+import java.util.Optional;
 
 /**
  * What the disks of an array say of it as a LUN, wherever they go: docs/reference/formats.md.
@@ -14,17 +16,116 @@ import java.util.List;
  * @param lun its number
  * @param record what initiators have set; of a cluster's LUN only the identity counts, as ZooKeeper
  *     has the rest
+ * @param blocks the block sizes that initiators have seen; empty in labels of earlier releases
+ * @param stale whether a program that does not update labels has used the array, so that the
+ *     reservations may be outdated
  */
-public record LunCard(String owner, String target, int lun, LunRecord record) {
+public record LunCard(
+    String owner,
+    String target,
+    int lun,
+    LunRecord record,
+    Optional<Blocks> blocks,
+    boolean stale) {
   private static final String KIND = "mirrorctl-card 1";
   private static final int LINES = 4;
 
   private static final String NOBODY = "nobody";
   private static final String OF_CLUSTER = "cluster ";
 
-  /** Of an array that is no LUN, and keeps its WWID for when it is one again. */
-  static LunCard unmapped(long identity) {
-    return new LunCard(NOBODY, NOBODY, 0, LunRecord.first(identity));
+  private static final int STALE = 1 << 16;
+
+  /** The logical and physical block size of a LUN in bytes. Both are powers of two. */
+  public record Blocks(int logical, int physical) {}
+
+  /** Creates a label without block sizes. */
+  LunCard(String owner, String target, int lun, LunRecord record) {
+    this(owner, target, lun, record, Optional.empty(), false);
+  }
+
+  /** Returns the label of a mapped LUN. */
+  static LunCard of(String owner, String target, TargetRecord.Lun lun, LunRecord record) {
+    return new LunCard(
+        owner,
+        target,
+        lun.number(),
+        record,
+        Optional.of(new Blocks(lun.blockSize(), lun.physicalBlockSize())),
+        false);
+  }
+
+  /**
+   * Returns the label that remains after an unmap. Earlier releases require the owner "nobody" and
+   * ignore the target of such a label, so the last owner is appended to the target.
+   */
+  LunCard unmapped() {
+    return isUnmapped()
+        ? this
+        : new LunCard(
+            NOBODY, target + " " + owner, lun, LunRecord.first(record.identity()), blocks, false);
+  }
+
+  /** Returns the present or last mapping, or empty if an earlier release unmapped the LUN. */
+  Optional<LunCard> lastMapping() {
+    if (!isUnmapped()) {
+      return Optional.of(this);
+    }
+    int blank = target.indexOf(' ');
+    return blank < 0
+        ? Optional.empty()
+        : Optional.of(
+            new LunCard(
+                target.substring(blank + 1),
+                target.substring(0, blank),
+                lun,
+                record,
+                blocks,
+                false));
+  }
+
+  /** Encodes the fields that are not in the text, where earlier releases would reject them. */
+  public int attributes() {
+    int sizes =
+        blocks
+            .map(size ->
+                Integer.numberOfTrailingZeros(size.logical())
+                    | (Integer.numberOfTrailingZeros(size.physical()) << 8))
+            .orElse(0);
+    return stale ? sizes | STALE : sizes;
+  }
+
+  /**
+   * Reads the label in a note; an empty note has none.
+   *
+   * @param stale whether the note's seal shows that another program has used the array
+   * @throws IOException if the text or the block sizes are invalid
+   */
+  public static Optional<LunCard> read(Note note, boolean stale) throws IOException {
+    if (note.text().isEmpty()) {
+      return Optional.empty();
+    }
+    LunCard text = decode(note.text());
+    return Optional.of(
+        new LunCard(
+            text.owner,
+            text.target,
+            text.lun,
+            text.record,
+            decodeBlocks(note.attributes()),
+            stale || (note.attributes() & STALE) != 0));
+  }
+
+  private static Optional<Blocks> decodeBlocks(int attributes) throws IOException {
+    int logical = attributes & 0xff;
+    int physical = (attributes >> 8) & 0xff;
+    if (logical == 0 && physical == 0) {
+      return Optional.empty();
+    }
+    if ((logical != 9 && logical != 12) || physical < logical || physical > 30) {
+      throw new IOException(
+          "the block sizes 2^%d and 2^%d are invalid".formatted(logical, physical));
+    }
+    return Optional.of(new Blocks(1 << logical, 1 << physical));
   }
 
   /** Whether the array is no LUN. */

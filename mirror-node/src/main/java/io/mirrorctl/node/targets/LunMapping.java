@@ -5,19 +5,18 @@ import static io.mirrorctl.node.targets.TargetOperations.refused;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.HeadRoles;
 import io.mirrorctl.scsi.LunRecord;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.Supplier;
 
 /** Makes one array a LUN of a target, as {@code target map} does. */
 final class LunMapping {
-  private static final LunCards.Kept NO_CARD = new LunCards.Kept(0, Optional.empty());
+  private static final System.Logger LOG = System.getLogger(LunMapping.class.getName());
 
   private final ServedTargets served;
   private final TargetStore store;
@@ -26,16 +25,6 @@ final class LunMapping {
   private final TargetRecord record;
   private final TargetChange.Map wanted;
   private final LunArrays.Found array;
-
-  /**
-   * What the array goes on with, by the card on its disks: a node that has lost its state finds the
-   * rest there.
-   *
-   * @param record its first one
-   * @param number that it had at the same target
-   * @param card that the disks have now and that counts still
-   */
-  private record Origin(LunRecord record, OptionalInt number, Optional<LunCard> card) {}
 
   /**
    * @param array is in use, and no LUN
@@ -52,23 +41,25 @@ final class LunMapping {
   }
 
   /**
-   * Returns the number of the LUN.
+   * Maps the array and returns the message for the operator.
    *
    * @param connected the initiators that may have a disk of the target open; asked after the disks,
    *     which may be slow
    * @param beforeOthersKnow runs when the unit is there, before the change is kept
    */
-  int make(Supplier<List<String>> connected, ServedTargets.Keep beforeOthersKnow)
+  String make(Supplier<List<String>> connected, ServedTargets.Keep beforeOthersKnow)
       throws IOException {
     UUID uuid = array.uuid();
     LunNumbers numbers = store.numbers(record.name());
-    Origin origin = origin();
+    var origin = new LunOrigin(served.source(), wanted, uuid);
+    LunRecord first = origin.firstRecord();
     int number = number(numbers, origin, connected.get());
-    TargetRecord.Lun lun = shaped(number);
+    TargetRecord.Lun lun = shaped(number, origin.blocks());
     TargetRecord now = record.with(lun);
     if (!lun.sharedWithNbd()) {
       arrays.claim(uuid);
     }
+    boolean labelled = false;
     boolean done = false;
     try {
       if (!lun.sharedWithNbd()) {
@@ -76,8 +67,9 @@ final class LunMapping {
       }
       store.removeLun(uuid); // of an earlier life as a LUN
       // before a target names it: a LUN without a record has lost it
-      store.lun(uuid).save(origin.record());
-      sign(new LunCard(arrays.cards().owner(), record.name(), number, origin.record()));
+      store.lun(uuid).save(first);
+      labelled = true;
+      sign(LunCard.of(arrays.cards().owner(), record.name(), lun, first));
       // the array has the LUN's size before any initiator sees it; what fails later undoes this
       arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
       var _ =
@@ -92,13 +84,15 @@ final class LunMapping {
     } finally {
       if (!done) {
         arrays.release(uuid);
-        Optional<LunCards.Place> place = arrays.cards().of(uuid);
-        if (origin.card().isPresent() && place.isPresent()) {
-          var _ = place.get().write(origin.card()); // it has more than this node
+        if (labelled) {
+          origin.restore();
         }
       }
     }
-    return number;
+    Optional<String> warning = origin.blockSizeWarning(lun.blockSize());
+    warning.ifPresent(text -> LOG.log(Level.WARNING, "{0}: {1}", wanted.array(), text));
+    return "%s is LUN %d of %s%s"
+        .formatted(wanted.array(), number, wanted.target(), warning.map("; "::concat).orElse(""));
   }
 
   /** Has the array's disks say whose LUN it is. */
@@ -110,7 +104,7 @@ final class LunMapping {
   }
 
   /** A free number by which no host may mean another array. */
-  private int number(LunNumbers numbers, Origin origin, List<String> connected)
+  private int number(LunNumbers numbers, LunOrigin origin, List<String> connected)
       throws CommandException {
     int number;
     if (wanted.lun().isPresent()) {
@@ -161,7 +155,8 @@ final class LunMapping {
                 .formatted(record.name()));
   }
 
-  private TargetRecord.Lun shaped(int number) throws CommandException {
+  private TargetRecord.Lun shaped(int number, Optional<LunCard.Blocks> recorded)
+      throws CommandException {
     String name = wanted.array();
     if (record.needsOrder() && !array.coherent()) {
       throw refused(
@@ -173,12 +168,18 @@ final class LunMapping {
           "%s was assembled with --readonly, so initiators could not write to it; add --read-only"
               .formatted(name));
     }
-    int least = Math.max(array.blockBytes(), 512);
-    int block = wanted.blockSize().orElse(least);
+    int least = array.blockBytes() > 512 ? 4096 : 512;
+    int block = wanted.blockSize().orElse(recorded.map(LunCard.Blocks::logical).orElse(least));
+    if (block < least && recorded.filter(before -> before.logical() == block).isPresent()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was a LUN with %d-byte blocks, but the array now has %d-byte sectors; restore its sector size, or give --block-size %d if hosts no longer need its partitions and file systems"
+              .formatted(name, block, array.blockBytes(), least));
+    }
     if (block < least) {
       throw refused(
           "%s has blocks of %d bytes, and a LUN cannot have smaller ones; leave --block-size out"
-              .formatted(name, least));
+              .formatted(name, array.blockBytes()));
     }
     boolean thin = wanted.thin().orElse(array.givesBack());
     if (thin && !array.givesBack()) {
@@ -194,74 +195,11 @@ final class LunMapping {
         wanted.removable(),
         wanted.readOnly(),
         block,
-        Math.max(block, array.physicalBlockBytes()),
+        recorded
+            .filter(before -> before.logical() == block)
+            .map(LunCard.Blocks::physical)
+            .orElse(Math.max(block, array.physicalBlockBytes())),
         wanted.sharedWithNbd(),
         wanted.atomic());
-  }
-
-  /**
-   * Looks at the array's disks.
-   *
-   * @throws CommandException if they say that it is another node's LUN, and the command does not
-   *     say what is true
-   */
-  private Origin origin() throws IOException {
-    LunCards.Kept found = readCard();
-    Optional<LunCard> card = found.card();
-    Optional<LunCard> valid = card.filter(one -> !one.isUnmapped()).filter(_ -> isNews(found));
-    if (wanted.copy()) {
-      return new Origin(
-          LunRecord.first(Naa.of(served.source().env().randomUuid())), OptionalInt.empty(), valid);
-    }
-    if (wanted.moved() && valid.isEmpty()) {
-      throw refused(
-          "the disks of %s do not say that it was a LUN; leave --moved out"
-              .formatted(wanted.array()));
-    }
-    if (valid.isEmpty()) {
-      long identity =
-          card.map(one -> one.record().identity()).orElseGet(() -> Naa.of(array.uuid()));
-      return new Origin(LunRecord.first(identity), OptionalInt.empty(), valid);
-    }
-    LunCard known = valid.get();
-    if (!wanted.moved() && !known.owner().equals(arrays.cards().owner())) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "the disks of %s say that it is %s, and hosts may rely on what they have reserved there; add --moved if the disks have moved here, which keeps its number and WWID%s, or --copy if they are a copy, which gets a WWID of its own"
-              .formatted(
-                  wanted.array(),
-                  known,
-                  known.isOfCluster() ? ", with nothing reserved" : " and all that is reserved"));
-    }
-    return new Origin(
-        known.isOfCluster()
-            ? LunRecord.first(known.record().identity())
-            : known.record().with(HeadRoles.NONE).started(),
-        known.target().equals(wanted.target()) ? OptionalInt.of(known.lun()) : OptionalInt.empty(),
-        valid);
-  }
-
-  private LunCards.Kept readCard() throws CommandException {
-    Optional<LunCards.Place> place = arrays.cards().of(array.uuid());
-    try {
-      return place.isPresent() ? place.get().read() : NO_CARD;
-    } catch (IOException e) {
-      if (wanted.copy()) {
-        return NO_CARD;
-      }
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "the disks of %s do not tell whose LUN it was: %s; if nothing is reserved any more, add --copy, which gives it a WWID of its own"
-              .formatted(wanted.array(), e.getMessage()));
-    }
-  }
-
-  /** Whether the card was written after all that this node knows of: else the LUN was given up. */
-  private boolean isNews(LunCards.Kept found) {
-    try {
-      return wanted.moved() || found.number() > store.lastCard(array.uuid());
-    } catch (IOException e) {
-      return true;
-    }
   }
 }

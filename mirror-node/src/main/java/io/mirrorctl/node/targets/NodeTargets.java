@@ -269,6 +269,9 @@ public final class NodeTargets implements Closeable {
       }
       List<TargetRecord> records = shared.read();
       Heads heads = shared.heads(); // a head lists an array as in use before mapping it
+      if (!records.equals(known.inCluster())) {
+        known.identitiesAre(shared.identities());
+      }
       known.clusterHas(records, () -> heads.without(shared::isGone));
       claim();
       Optional<JointTargets> ours = known.joint();

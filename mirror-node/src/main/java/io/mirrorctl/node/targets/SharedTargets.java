@@ -2,6 +2,7 @@ package io.mirrorctl.node.targets;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.PutOutcome;
@@ -144,6 +145,26 @@ public final class SharedTargets implements TargetStore {
         record.write(LunRecordCodec.encode(changed));
       }
     };
+  }
+
+  /** Returns the WWIDs in all valid LUN records. The records are read concurrently. */
+  Map<UUID, Long> identities() throws IOException {
+    var reads = Maps.toMap(luns(), array -> luns.read(array.toString()));
+    Map<UUID, Long> all = new HashMap<>();
+    for (var read : reads.entrySet()) {
+      Await.answer(read.getValue().exceptionally(_ -> Optional.empty()), "reading a LUN record")
+          .flatMap(SharedTargets::identity)
+          .ifPresent(wwid -> all.put(read.getKey(), wwid));
+    }
+    return all;
+  }
+
+  private static Optional<Long> identity(SharedRecord record) {
+    try {
+      return Optional.of(LunRecordCodec.decode(record.text()).identity());
+    } catch (IOException e) {
+      return Optional.empty(); // The head that serves the LUN reports the damaged record.
+    }
   }
 
   /** Of which arrays there are records. */

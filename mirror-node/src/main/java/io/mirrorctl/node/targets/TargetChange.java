@@ -68,12 +68,13 @@ public sealed interface TargetChange {
   /**
    * An array becomes a LUN.
    *
-   * @param lun the lowest free number if left out
+   * @param lun if left out, the array's previous number or an unused one
    * @param thin whether initiators can give space back; if the array can, if left out
-   * @param blockSize 512 or 4096; the array's own if left out
+   * @param blockSize 512 or 4096; if left out, the LUN's previous size or else the array's
    * @param sharedWithNbd NBD clients may go on writing to it
    * @param atomic whether it gets atomic writes, for which it becomes smaller
-   * @param force what the array has in their place may be lost
+   * @param force what the array has in their place may be lost; with {@code moved}, outdated
+   *     reservations may be cleared
    * @param moved the disks were another node's LUN, and have come here with all that was reserved
    * @param copy the disks are a copy of another LUN's
    */

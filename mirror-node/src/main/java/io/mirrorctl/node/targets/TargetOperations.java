@@ -152,10 +152,8 @@ public final class TargetOperations {
     }
     ServedTargets.Keep beforeOthersKnow =
         target.record().hasMode() ? () -> known.requireJoint().lead(array.uuid()) : () -> {};
-    int number =
-        new LunMapping(served, target, wanted, array)
-            .make(() -> connected(target), beforeOthersKnow);
-    return "%s is LUN %d of %s".formatted(wanted.array(), number, wanted.target());
+    return new LunMapping(served, target, wanted, array)
+        .make(() -> connected(target), beforeOthersKnow);
   }
 
   /** The initiators that may have a disk of the target open. */

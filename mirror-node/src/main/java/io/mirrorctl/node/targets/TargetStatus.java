@@ -2,6 +2,7 @@ package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.block.BlockDevice;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.function.Function;
@@ -32,6 +33,7 @@ public record TargetStatus(
    * A target with the heads that serve it, and the state of its LUNs on this node.
    *
    * @param units those of this node's LUNs
+   * @param identities the WWIDs of the LUNs that other nodes serve
    */
   static TargetStatus of(
       TargetRecord target,
@@ -39,14 +41,17 @@ public record TargetStatus(
       List<String> heads,
       List<Session> sessions,
       LunArrays arrays,
-      Function<UUID, Optional<UnitSource.Unit>> units) {
+      Function<UUID, Optional<UnitSource.Unit>> units,
+      Map<UUID, Long> identities) {
     return new TargetStatus(
         target.name(),
         target.mode().map(TargetMode::word).orElse(isShared ? "failover" : "single"),
         target.mode().equals(Optional.of(TargetMode.BALANCED)),
         target.mode().isPresent() ? Optional.empty() : heads.stream().findFirst(),
         heads,
-        target.luns().stream().map(lun -> of(lun, target.needsOrder(), arrays, units)).toList(),
+        target.luns().stream()
+            .map(lun -> of(lun, target.needsOrder(), arrays, units, identities))
+            .toList(),
         target.initiators().stream().map(TargetStatus::of).toList(),
         sessions);
   }
@@ -67,14 +72,17 @@ public record TargetStatus(
       TargetRecord.Lun lun,
       boolean ordered,
       LunArrays arrays,
-      Function<UUID, Optional<UnitSource.Unit>> units) {
+      Function<UUID, Optional<UnitSource.Unit>> units,
+      Map<UUID, Long> identities) {
     UUID array = lun.arrayUuid();
     BlockDevice medium = arrays.medium(lun, ordered, Optional.empty());
     Optional<UnitSource.Unit> unit = units.apply(array);
     return new Lun(
         lun.number(),
         medium.name(),
-        Naa.text(unit.map(one -> one.state().record().identity()).orElseGet(() -> Naa.of(array))),
+        Naa.text(
+            unit.map(one -> one.state().record().identity())
+                .orElseGet(() -> identities.getOrDefault(array, Naa.of(array)))),
         lun.thin(),
         lun.removable(),
         lun.readOnly(),

@@ -73,7 +73,7 @@ record UnitSource(
     UUID array = lun.arrayUuid();
     var card = new CardKeeper(arrays.cards(), store, target, lun);
     Closer rest = Closer.create(); // closes in reverse
-    LunState state = isJoint() ? openJoint(array, rest) : openAlone(lun, card, rest);
+    LunState state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
     BlockDevice medium =
         rest.register(
             arrays.medium(
@@ -87,9 +87,9 @@ record UnitSource(
     return new Unit(logical, state, heads, medium, card::stranger, rest);
   }
 
-  private LunState openJoint(UUID array, Closer rest) throws IOException {
+  private LunState openJoint(UUID array, CardKeeper card, Closer rest) throws IOException {
     HeadGates heads = gates.orElseThrow();
-    LunState state = SharedGate.open(heads, array, Naa.of(array));
+    LunState state = SharedGate.open(heads, array, card.fallbackIdentity());
     rest.register(() -> {
       if (heads.hasLease()) {
         state.close();
@@ -107,7 +107,7 @@ record UnitSource(
       arrays.claim(array);
     }
     LunStore kept = gates.isPresent() ? store.lun(array) : card.onDisks(store.lun(array));
-    LunState state = rest.register(LunState.open(kept, Naa.of(array), env));
+    LunState state = rest.register(LunState.open(kept, card.fallbackIdentity(), env));
     if (state.isLost()) {
       LOG.log(
           Level.WARNING,

@@ -5,6 +5,7 @@ import static io.mirrorctl.node.targets.Outcomes.outcome;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.format.NoteArea.Note;
 import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.Reservations;
@@ -39,7 +40,7 @@ class CardKeeperTest extends OneNode {
     return record;
   }
 
-  private static TargetChange.Map known(boolean moved, boolean copy) {
+  static TargetChange.Map known(boolean moved, boolean copy) {
     return new TargetChange.Map(
         DISKS,
         "vol",
@@ -102,7 +103,8 @@ class CardKeeperTest extends OneNode {
       assertThat(now.record().reservations()).isEqualTo(before.reservations());
 
       targets.operations().change(new TargetChange.Unmap(DISKS, 0));
-      assertThat(arrays.cards.notes().get(ARRAY).text()).isEmpty();
+      assertThat(arrays.cards.card(ARRAY).isUnmapped()).isTrue();
+      assertThat(arrays.cards.card(ARRAY).record()).isEqualTo(LunRecord.first(before.identity()));
       assertThatThrownBy(() -> targets.operations().change(known(true, false)))
           .hasMessageContaining("leave --moved out");
       targets.operations().change(known(false, true));
@@ -199,6 +201,60 @@ class CardKeeperTest extends OneNode {
       assertThat(new WantedTargets(List.of(wanted), targets).apply()).isEmpty();
       assertThat(numberOf(targets)).isZero();
       assertThat(targets.known().here(DISKS).orElseThrow().luns()).hasSize(2);
+    }
+  }
+
+  @Test
+  void aLabelOfAnEarlierReleaseGetsItsBlockSizesAndKeepsItsReservations() throws Exception {
+    LunRecord before;
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      before = reserve(targets);
+    }
+    arrays.cards.notes().compute(ARRAY, (_, note) -> new Note(note.number(), note.text()));
+    try (NodeTargets targets = open()) {
+      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isTrue();
+      assertThat(arrays.cards.card(ARRAY).blocks()).contains(new LunCard.Blocks(512, 4096));
+      assertThat(arrays.cards.card(ARRAY).record().reservations()).isEqualTo(before.reservations());
+    }
+  }
+
+  @Test
+  void staleReservationsAreNeverRestored() throws Exception {
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      var _ = reserve(targets);
+    }
+    arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
+    directory = Files.createTempDirectory(directory, "container");
+    var forced =
+        new TargetChange.Map(
+            DISKS,
+            "vol",
+            OptionalInt.empty(),
+            Optional.empty(),
+            false,
+            false,
+            OptionalInt.empty(),
+            false,
+            false,
+            true,
+            true,
+            false);
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      arrays.endFails = true;
+      assertThatThrownBy(() -> targets.operations().change(forced))
+          .hasMessageContaining("cannot be written");
+      arrays.endFails = false;
+      for (TargetChange.Map map : List.of(map(), known(true, false))) {
+        assertThatThrownBy(() -> targets.operations().change(map))
+            .hasMessageContaining("--moved --force");
+      }
+      targets.operations().change(forced);
+      assertThat(reserved(targets)).isEqualTo(Reservations.NONE);
     }
   }
 }

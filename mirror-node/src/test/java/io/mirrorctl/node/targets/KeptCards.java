@@ -1,5 +1,6 @@
 package io.mirrorctl.node.targets;
 
+import io.mirrorctl.core.format.NoteArea.Note;
 import java.io.IOException;
 import java.util.Map;
 import java.util.Optional;
@@ -10,11 +11,10 @@ import java.util.concurrent.ConcurrentHashMap;
 /**
  * Cards of arrays, which stay when a node ends.
  *
- * @param notes as they are on the disks
+ * @param notes as they are on the disks; a sealed note counts as stale
  * @param away arrays that are not in use
  */
 record KeptCards(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunCards {
-  record Note(long number, String text) {}
 
   KeptCards(String owner) {
     this(owner, new ConcurrentHashMap<>());
@@ -26,7 +26,7 @@ record KeptCards(String owner, Map<UUID, Note> notes, Set<UUID> away) implements
 
   /** The card of an array that has one. */
   LunCard card(UUID array) throws IOException {
-    return LunCard.decode(notes.get(array).text());
+    return place(array).read().card().orElseThrow();
   }
 
   @Override
@@ -39,15 +39,19 @@ record KeptCards(String owner, Map<UUID, Note> notes, Set<UUID> away) implements
       @Override
       public Kept read() throws IOException {
         Note note = notes.getOrDefault(array, new Note(0, ""));
-        return new Kept(
-            note.number(),
-            note.text().isEmpty() ? Optional.empty() : Optional.of(LunCard.decode(note.text())));
+        return new Kept(note.number(), LunCard.read(note, note.seal() != 0));
       }
 
       @Override
       public long write(Optional<LunCard> card) {
         long number = notes.getOrDefault(array, new Note(0, "")).number() + 1;
-        notes.put(array, new Note(number, card.map(LunCard::encode).orElse("")));
+        notes.put(
+            array,
+            new Note(
+                number,
+                card.map(LunCard::encode).orElse(""),
+                card.map(LunCard::attributes).orElse(0),
+                0));
         return number;
       }
     };

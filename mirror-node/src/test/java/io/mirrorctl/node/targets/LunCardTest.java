@@ -3,6 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.format.NoteArea.Note;
 import io.mirrorctl.scsi.LunRecord;
 import java.io.IOException;
 import java.util.SplittableRandom;
@@ -71,5 +72,27 @@ class LunCardTest {
         assertThat(e.getMessage()).isNotBlank();
       }
     }
+  }
+
+  @Test
+  void theBlockSizesAreOutsideTheText() throws IOException {
+    assertThat(LunCard.read(new Note(1, TEXT), false).orElseThrow().blocks()).isEmpty();
+    LunCard card = LunCard.read(new Note(1, TEXT, 0x0c09, 0), false).orElseThrow();
+    assertThat(card.blocks()).contains(new LunCard.Blocks(512, 4096));
+    assertThat(card.attributes()).isEqualTo(0x0c09);
+    assertThat(card.encode()).isEqualTo(TEXT);
+    assertThatThrownBy(() -> LunCard.read(new Note(1, TEXT, 0x090c, 0), false))
+        .hasMessageContaining("invalid");
+  }
+
+  @Test
+  void anUnmappedLabelRemembersItsOwner() throws IOException {
+    LunCard card = LunCard.decode(TEXT);
+    String text = card.unmapped().encode();
+    assertThat(text)
+        .contains("owner nobody\ntarget iqn.2026-01.com.example:disks node n1 of ours\n");
+    assertThat(LunCard.decode(text).lastMapping()).contains(card);
+    assertThat(LunCard.decode(text.replaceFirst("target .*", "target nobody")).lastMapping())
+        .isEmpty();
   }
 }

@@ -114,4 +114,29 @@ class SingleTargetsTest extends SeveralNodes {
       assertThat(outcome(connect(node, "other"), 1, WRITE)).isEqualTo("RESERVATION_CONFLICT");
     }
   }
+
+  @Tag("slow")
+  @Test
+  void aCopyHasItsOwnWwidOnAStandbyNodeAndAfterItsRecordIsLost() throws Exception {
+    try (var node = head(2);
+        var standby = new JointNode(server, 3)) {
+      var _ = node.targets.operations().change(new TargetChange.Unmap(DISKS, 1));
+      standby.follow();
+      var _ = node.targets.operations().change(CardKeeperTest.known(false, true));
+      String copy = wwid(node);
+      assertThat(copy).isNotEqualTo(Naa.text(Naa.of(array)));
+      standby.follow();
+      assertThat(wwid(standby)).isEqualTo(copy);
+
+      node.targets.end();
+      node.store.removeLun(array);
+      node.targets.begin(node.gates, node.store, () -> true);
+      var _ = node.targets.operations().renew("vol");
+      assertThat(wwid(node)).isEqualTo(copy);
+    }
+  }
+
+  private static String wwid(JointNode node) {
+    return node.targets.known().list().getFirst().luns().getLast().identity();
+  }
 }

@@ -30,6 +30,8 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import tools.jackson.databind.JsonNode;
 
 class TargetCommandsTest {
@@ -374,5 +376,54 @@ class TargetCommandsTest {
         .containsExactly(
             new WantedTarget(DISKS, List.of(lun), List.of(host)),
             new WantedTarget(DISKS + "2", List.of(), List.of()));
+  }
+
+  @ParameterizedTest
+  @CsvSource({"--moved, false", "--moved, true", "--copy, false", "--copy, true"})
+  void disksFromElsewhereKeepTheirBlockSizeAndShareAWwidOnlyOnRequest(
+      String option, boolean unmapped) throws Exception {
+    List<Path> disks;
+    JsonNode wwid;
+    try (NodeRig node = NodeRig.start(directory)) {
+      disks = node.mirror();
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "map", DISKS, "m", "--block-size", 4096));
+      done(node.run("target", "unmap", DISKS, 0));
+      done(node.run("target", "map", DISKS, "m"));
+      wwid = only(node).at("/luns/0/identity");
+      if (unmapped) {
+        done(node.run("target", "unmap", DISKS, 0));
+      }
+    }
+    try (NodeRig node = NodeRig.start(Files.createDirectory(directory.resolve("other")))) {
+      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      done(node.run("stop", "m")); // This use must not make the label stale.
+      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      done(node.run("target", "create", DISKS + "2"));
+      assertRefused(node.run("target", "map", DISKS + "2", "m"), ExitCode.PROTECTED, option);
+      done(node.run("target", "map", DISKS + "2", "m", option));
+      assertThat(only(node).at("/luns/0/blockSize").asInt()).isEqualTo(4096);
+      assertThat(only(node).at("/luns/0/identity").equals(wwid))
+          .isEqualTo(option.equals("--moved"));
+    }
+  }
+
+  @Test
+  void aCopyKeepsItsWwidWhenItsRecordFileIsRemoved() throws Exception {
+    List<Path> disks;
+    JsonNode wwid;
+    try (NodeRig node = NodeRig.start(directory)) {
+      disks = node.mirror();
+      done(node.run("target", "create", DISKS));
+      done(node.run("target", "map", DISKS, "m", "--copy"));
+      wwid = only(node).at("/luns/0/identity");
+    }
+    try (var records = Files.newDirectoryStream(directory.resolve("targets"), "*.lun")) {
+      Files.delete(records.iterator().next());
+    }
+    try (NodeRig node = NodeRig.start(directory)) {
+      done(node.run("assemble", "m", disks.get(0), disks.get(1)));
+      assertThat(only(node).at("/luns/0/identity")).isEqualTo(wwid);
+    }
   }
 }

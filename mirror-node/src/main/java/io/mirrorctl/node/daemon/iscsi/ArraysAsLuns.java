@@ -42,7 +42,17 @@ final class ArraysAsLuns implements LunArrays {
     this.cards = new DiskCards(node, arrays, membership);
     this.membership = membership;
     this.env = env;
+    arrays.beforeUse(ArraysAsLuns::maintainLabel);
     arrays.beforeUse(array -> luns.forEach(lun -> lun.ask(array)));
+  }
+
+  /** An array that is not a LUN of this node may still have a label that a later map needs. */
+  private static void maintainLabel(NodeArray array) {
+    try {
+      array.mirror().note().maintain();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: cannot check the LUN label: {1}", array.name(), e.getMessage());
+    }
   }
 
   @Override
@@ -210,10 +220,10 @@ final class ArraysAsLuns implements LunArrays {
         if (note.isEmpty()) {
           return new Kept(0, Optional.empty());
         }
-        String text = note.get().text();
+
         return new Kept(
             note.get().number(),
-            text.isEmpty() ? Optional.empty() : Optional.of(LunCard.decode(text)));
+            LunCard.read(note.get(), array.mirror().note().isStale(note.get())));
       }
 
       @Override
@@ -221,7 +231,12 @@ final class ArraysAsLuns implements LunArrays {
         if (array.request().readOnly()) {
           return 0;
         }
-        long number = array.mirror().note().write(card.map(LunCard::encode).orElse(""));
+        long number =
+            array
+                .mirror()
+                .note()
+                .write(
+                    card.map(LunCard::encode).orElse(""), card.map(LunCard::attributes).orElse(0));
         if (number == 0 && card.isPresent()) {
           LOG.log(
               Level.WARNING,
