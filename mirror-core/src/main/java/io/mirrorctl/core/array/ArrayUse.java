@@ -46,6 +46,7 @@ final class ArrayUse {
   private final Optional<OwnershipClaims> claims;
   private volatile Notices notices;
   private final ReentrantLock ending = new ReentrantLock();
+  private final ArrayNote note;
   private boolean ended;
   private volatile boolean keptAll;
   private volatile boolean isOverruled;
@@ -56,6 +57,7 @@ final class ArrayUse {
       Checksums checksums,
       RedoReplay replay,
       ArrayStop stop,
+      ArrayNote note,
       SilentDisks silent,
       LongSupplier clientRequests) {
     this.parts = parts;
@@ -65,6 +67,7 @@ final class ArrayUse {
     this.checksums = checksums;
     this.replay = replay;
     this.stop = stop;
+    this.note = note;
     this.silent = silent;
     this.clientRequests = clientRequests;
     this.notices = new Notices(assembly.notices(), assembly.members());
@@ -227,6 +230,7 @@ final class ArrayUse {
         boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
         if (!options.readOnly() && isOurs) {
           stop.run();
+          note.seal();
           keptAll = !parts.writes().isDoubtful() && !parts.writes().hasLost();
         }
       } finally {

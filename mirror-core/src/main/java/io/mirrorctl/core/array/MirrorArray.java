@@ -53,7 +53,7 @@ public final class MirrorArray implements Closeable {
     this.scrubbing = new Scrubbing(parts, repair, checksums);
     this.note = new ArrayNote(parts);
     this.stop = new ArrayStop(parts, data, redo, checksums);
-    this.use = new ArrayUse(parts, assembly, checksums, replay, stop, silent, data::requests);
+    this.use = new ArrayUse(parts, assembly, checksums, replay, stop, note, silent, data::requests);
     this.control =
         new SharedControl(parts, removed, checksums, new RedoTakeover(redo, parts, data), use);
     this.disks = new Members(parts, removed, control, checksums, redo);

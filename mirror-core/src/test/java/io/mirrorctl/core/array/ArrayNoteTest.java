@@ -113,4 +113,27 @@ class ArrayNoteTest {
           .isInstanceOf(IOException.class);
     }
   }
+
+  @ParameterizedTest
+  @EnumSource(BitmapKind.class)
+  void aUseThatDoesNotMaintainTheNoteMakesItStale(BitmapKind kind) throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(kind, 2);
+    try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
+      assertThat(mirror.array().note().write("text")).isOne();
+    }
+    for (int use = 0; use < 5; use++) {
+      disks = ArrayRig.reopen(disks);
+      try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
+        if (use == 2) {
+          continue;
+        }
+        ArrayNote note = mirror.array().note();
+        note.maintain();
+        NoteArea.Note found = note.read().orElseThrow();
+        assertThat(note.isStale(found)).as("use %d", use).isEqualTo(use > 2);
+        assertThat(found.seal() == 0).as("valid after a crash").isEqualTo(use < 2);
+        assertThat(found.number()).isOne();
+      }
+    }
+  }
 }
