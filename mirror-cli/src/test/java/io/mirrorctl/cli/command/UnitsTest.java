@@ -115,7 +115,8 @@ class UnitsTest {
   /** Logins begin after remote-fs.target, and an attachment may wait for its nodes for hours. */
   @Test
   void anAttachmentWithoutNodesHoldsUpNoLogins() throws IOException {
-    assertThat(settings("mirrorctl-attach@.service").get("Before")).isEmpty();
+    assertThat(settings("mirrorctl-attach@.service").get("Before"))
+        .containsExactly("shutdown.target");
   }
 
   @Test
