@@ -1,8 +1,10 @@
 package io.mirrorctl.cli;
 
+import io.mirrorctl.cli.attach.IoFlusher;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;
+import java.util.List;
 import picocli.CommandLine;
 
 /** The command {@code mirrorctl}. */
@@ -10,6 +12,9 @@ public final class Main {
   private Main() {}
 
   public static void main(String[] args) {
+    if (servesWriteback(List.of(args))) {
+      IoFlusher.becomeAsProcess(); // This may restart the JVM, so it comes first.
+    }
     MemoryExit.prepare();
     LogSetup.takeOver();
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
@@ -18,6 +23,15 @@ public final class Main {
     commandLine.setOut(new PrintWriter(System.out, true, System.out.charset()));
     System.setOut(System.err);
     System.exit(execute(commandLine, args));
+  }
+
+  /** Returns whether the kernel may have to wait for this command to write dirty pages. */
+  static boolean servesWriteback(List<String> args) {
+    return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {
+      case "node", "serve-disk" -> true;
+      case "attach" -> args.stream().anyMatch(word -> word.startsWith("--foreground"));
+      default -> false;
+    };
   }
 
   static int execute(CommandLine commandLine, String... args) {

@@ -1,7 +1,6 @@
 package io.mirrorctl.cli.attach;
 
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.lang.foreign.AddressLayout;
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
@@ -9,19 +8,22 @@ import java.lang.foreign.Linker;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 import java.lang.invoke.MethodHandle;
+import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
 /**
- * What {@code PR_SET_IO_FLUSHER} of {@code prctl(2)} makes of a thread that serves a block device
- * of its own host: when memory is short, the kernel does not let it wait for writes, which could be
- * those that it serves itself. Threads and processes are born as what starts them is, and stay so
- * over {@code exec}. It takes {@code CAP_SYS_RESOURCE}; without, all stays as it is.
+ * Marks threads that serve a block device of their own host with {@code PR_SET_IO_FLUSHER}; see
+ * {@code prctl(2)}. When such a thread allocates memory, the kernel does not make it wait for
+ * writeback, which only that thread might be able to complete. New threads and processes inherit
+ * the mark, and it survives {@code exec}. Setting it requires {@code CAP_SYS_RESOURCE}.
  */
-final class IoFlusher {
-  private static final System.Logger LOG = System.getLogger(IoFlusher.class.getName());
+public final class IoFlusher {
+  private static final int F_SETFD = 2;
+  private static final int FD_CLOEXEC = 1;
   private static final int PR_SET_IO_FLUSHER = 57;
   private static final int PR_GET_IO_FLUSHER = 58;
 
@@ -41,12 +43,13 @@ final class IoFlusher {
    * Makes all threads of this process ones. Those of Java itself have begun already, so the process
    * begins anew, by the same command line. Does nothing if that was done before, or is refused.
    */
-  static void becomeAsProcess() {
+  public static void becomeAsProcess() {
     if (!isOne() && become()) {
       try {
         beginAnew();
       } catch (IOException e) {
-        LOG.log(Level.WARNING, "this host may hang when memory is short: {0}", e.toString());
+        // Logging has not been set up yet.
+        System.err.println("mirrorctl: note: this host may hang when memory is short: " + e);
       }
     }
   }
@@ -55,6 +58,7 @@ final class IoFlusher {
   static void beginAnew() throws IOException {
     String program = Path.of("/proc/self/exe").toRealPath().toString();
     byte[] arguments = Files.readAllBytes(Path.of("/proc/self/cmdline"));
+    closeSocketsOnExec();
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment text = arena.allocateFrom(ValueLayout.JAVA_BYTE, arguments);
       List<MemorySegment> each = new ArrayList<>();
@@ -76,6 +80,35 @@ final class IoFlusher {
     throw new IOException(program + " cannot be executed");
   }
 
+  /**
+   * Releases the ports that agents such as JMX have bound, so that they can bind them again. The
+   * standard streams and a socket passed by socket activation stay open.
+   */
+  private static void closeSocketsOnExec() throws IOException {
+    int first = System.getenv("LISTEN_FDS") == null ? 3 : 4;
+    try (DirectoryStream<Path> open = Files.newDirectoryStream(Path.of("/proc/self/fd"))) {
+      for (Path link : open) {
+        int descriptor = Integer.parseInt(link.getFileName().toString());
+        try {
+          if (descriptor >= first
+              && Files.readSymbolicLink(link).toString().startsWith("socket:")) {
+            closeOnExec(descriptor);
+          }
+        } catch (NoSuchFileException e) {
+          // Another thread has closed it.
+        }
+      }
+    }
+  }
+
+  private static void closeOnExec(int descriptor) {
+    try {
+      int _ = (int) C.FCNTL.invokeExact(descriptor, F_SETFD, FD_CLOEXEC);
+    } catch (Throwable t) {
+      throw new AssertionError("calling fcntl", t);
+    }
+  }
+
   private static int prctl(int what, long value) {
     try {
       return (int) C.PRCTL.invokeExact(what, value, 0L, 0L, 0L);
@@ -94,6 +127,8 @@ final class IoFlusher {
             "prctl",
             FunctionDescriptor.of(INT, INT, LONG, LONG, LONG, LONG),
             Linker.Option.firstVariadicArg(1));
+    static final MethodHandle FCNTL =
+        call("fcntl", FunctionDescriptor.of(INT, INT, INT, INT), Linker.Option.firstVariadicArg(2));
     static final MethodHandle EXECV = call("execv", FunctionDescriptor.of(INT, POINTER, POINTER));
 
     private static MethodHandle call(

@@ -4,6 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assumptions.assumeThat;
 
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
@@ -31,8 +33,14 @@ class IoFlusherTest {
           "%d %s%n".formatted(ProcessHandle.current().pid(), arguments[1]),
           StandardOpenOption.CREATE,
           StandardOpenOption.APPEND);
-      if (!again) {
-        IoFlusher.beginAnew();
+      // Like the port of a JMX agent, this one must be free again after the restart.
+      Path portFile = file.resolveSibling("port");
+      int port = again ? Integer.parseInt(Files.readString(portFile)) : 0;
+      try (var agent = new ServerSocket(port, 1, InetAddress.ofLiteral("127.0.57.1"))) {
+        if (!again) {
+          Files.writeString(portFile, Integer.toString(agent.getLocalPort()));
+          IoFlusher.beginAnew();
+        }
       }
       System.out.println("said");
     }
