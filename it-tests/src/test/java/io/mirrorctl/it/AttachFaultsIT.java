@@ -68,7 +68,7 @@ class AttachFaultsIT {
   private static Tool mirrorctl(Object... arguments) {
     List<Object> command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));
-    return Tool.of(command).environment("RUNTIME_DIRECTORY", directory.resolve("run"));
+    return Tool.of(command).environment("MIRRORCTL_RUNTIME_DIRECTORY", directory.resolve("run"));
   }
 
   private static Tool attach(Object... more) {
@@ -303,7 +303,7 @@ class AttachFaultsIT {
     try {
       Tool.of("dd", "if=/dev/zero", "of=" + full.resolve("rest")).runToAnyEnd();
 
-      Tool.Output failed = attach().environment("RUNTIME_DIRECTORY", full).runToAnyEnd();
+      Tool.Output failed = attach().environment("MIRRORCTL_RUNTIME_DIRECTORY", full).runToAnyEnd();
 
       assertThat(failed.status()).isEqualTo(1);
       assertThat(failed.err()).containsAnyOf("is there room in " + full, "No space left");

@@ -51,7 +51,7 @@ class AttachIT {
   private Tool mirrorctl(Object... arguments) {
     List<Object> command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));
-    return Tool.of(command).environment("RUNTIME_DIRECTORY", directory.resolve("run"));
+    return Tool.of(command).environment("MIRRORCTL_RUNTIME_DIRECTORY", directory.resolve("run"));
   }
 
   private Path device(String array) {

@@ -97,9 +97,6 @@ public final class AttachCommand extends DiskSubcommand {
       console.print(list());
       return ExitCode.DONE;
     }
-    if (foreground) {
-      IoFlusher.becomeAsProcess();
-    }
     String array = array(name.orElseThrow(() -> usage("Missing required parameter: 'NAME'")));
     Optional<Path> directory = at.map(path -> path.toAbsolutePath().normalize());
     Attachment.checkFree(array, directory);
@@ -133,6 +130,8 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   private static void end(Attachment attachment, Console console) {
+    attachment.announceDetach();
+    var _ = Serving.extendStopTimeout(attachment.watchProgress());
     if (!attachment.isClosed()) { // else it was not made, and the process ends with that status
       Serving.end(attachment, console);
     }

@@ -36,9 +36,11 @@ import java.util.stream.Stream;
  */
 record AttachedArray(
     String name, String process, HostDisk via, Optional<Path> device, String node, String trouble) {
+  /** systemd's RUNTIME_DIRECTORY is ignored: it belongs to whichever service runs the command. */
   private static final Path ALL =
-      Path.of(System.getenv().getOrDefault("RUNTIME_DIRECTORY", "/run/mirrorctl"))
+      Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
           .resolve("attach");
+
   private static final String FILE = "state";
   private static final Duration MOVING = Duration.ofSeconds(15);
   private static final Duration PATIENCE = Duration.ofSeconds(5);
@@ -64,16 +66,21 @@ record AttachedArray(
 
   /** Those of this host, by name. */
   static List<AttachedArray> all() throws IOException {
+    List<AttachedArray> all = new ArrayList<>();
+    for (String name : names()) {
+      find(name).ifPresent(all::add);
+    }
+    return all;
+  }
+
+  /** Returns the names of the arrays that this host has attached now or had attached before. */
+  static List<String> names() throws IOException {
     if (!Files.isDirectory(ALL)) {
       return List.of();
     }
-    List<AttachedArray> all = new ArrayList<>();
-    try (Stream<Path> names = Files.list(ALL)) {
-      for (Path directory : names.sorted().toList()) {
-        find(directory.getFileName().toString()).ifPresent(all::add);
-      }
+    try (Stream<Path> directories = Files.list(ALL)) {
+      return directories.map(path -> path.getFileName().toString()).sorted().toList();
     }
-    return all;
   }
 
   /** The array of this name, if it is attached. */
@@ -88,12 +95,21 @@ record AttachedArray(
     }
     return Optional.of(
         new AttachedArray(
-            name,
-            state.getProperty("process"),
-            HostDisk.valueOf(state.getProperty("via")),
-            Optional.of(state.getProperty("device")).filter(path -> !path.isEmpty()).map(Path::of),
-            state.getProperty("node"),
-            state.getProperty("trouble")));
+                name,
+                state.getProperty("process"),
+                HostDisk.valueOf(state.getProperty("via")),
+                Optional.of(state.getProperty("device"))
+                    .filter(path -> !path.isEmpty())
+                    .map(Path::of),
+                state.getProperty("node"),
+                state.getProperty("trouble"))
+            .withoutLostDevice());
+  }
+
+  /** Drops a device that another program has disconnected; the kernel may have reassigned it. */
+  AttachedArray withoutLostDevice() {
+    Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
+    return new AttachedArray(name, process, via, owned, node, trouble);
   }
 
   void save() throws IOException {
@@ -183,15 +199,44 @@ record AttachedArray(
     if (byProgram) {
       awaitUsers(disk, env);
     }
+    Optional<DeviceException> claim = exclusiveClaim(disk);
+    if (claim.isPresent()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s: %s".formatted(name, FileUsers.obstacle(disk).orElse(claim.get().getMessage())),
+          claim.get());
+    }
+  }
+
+  /** Returns the refusal to open a device, if a file system or a driver has claimed it. */
+  private static Optional<DeviceException> exclusiveClaim(Path disk) throws IOException {
     try {
       FileDevice.open(disk, new DeviceAccess.Exclusive()).close();
+      return Optional.empty();
     } catch (DeviceException e) {
-      if (e.failure() == IoFailure.BUSY) { // else it is broken, and nobody has anything of it
-        throw new CommandException(
-            ExitCode.FAILED,
-            "%s: %s".formatted(name, FileUsers.obstacle(disk).orElse(e.getMessage())),
-            e);
-      }
+      return e.failure() == IoFailure.BUSY ? Optional.of(e) : Optional.empty();
+    }
+  }
+
+  /**
+   * Makes everything durable that the kernel has cached for the device. Child processes do that,
+   * because a process that waits for its own device cannot be killed.
+   */
+  void sync() throws IOException {
+    if (device.isEmpty()) {
+      return;
+    }
+    List<Path> mounts = mounts();
+    List<Path> parts = HostDisk.parts(device.get());
+    if (mounts.isEmpty() ? exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
+      // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
+      HostProgram.run("sync");
+    }
+    for (Path mount : mounts) {
+      HostProgram.run("sync", "-f", mount.toString());
+    }
+    for (Path part : parts) {
+      HostProgram.run("sync", part.toString());
     }
   }
 
@@ -211,7 +256,15 @@ record AttachedArray(
 
   /** All of the attachment but the lock and the log. */
   void deleteFiles() throws IOException {
-    for (String file : List.of("device", "disk", "nbdfuse.log", HostDisk.SOCKET, FILE)) {
+    for (String file :
+        List.of(
+            "device",
+            "disk",
+            "nbdfuse.log",
+            HostDisk.SOCKET,
+            HostDisk.CLIENT_PID,
+            WritebackSocket.NAME,
+            FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
     }
   }

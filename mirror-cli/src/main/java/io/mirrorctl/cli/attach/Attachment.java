@@ -24,6 +24,7 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
@@ -44,7 +45,10 @@ final class Attachment implements Closeable {
   private static final String SEE_LIST = "see mirrorctl attach --list";
 
   private static final Duration TRY_AGAIN = Duration.ofSeconds(1);
-  private static final Duration LOOK_AT_SIZE = Duration.ofSeconds(2);
+  private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
+
+  /** How long programs that use the device can delay a shutdown. systemd kills them after 90 s. */
+  private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
 
   /** How blkid ends if it knows nothing that is on the disk. */
   private static final int NOTHING_FOUND = 2;
@@ -76,6 +80,8 @@ final class Attachment implements Closeable {
 
   private volatile boolean closed;
   private Closeable server = () -> {};
+  private Closeable writebackSocket = () -> {};
+  private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> watch = Optional.empty();
 
   /** To which the kernel did not let the device grow. */
@@ -84,6 +90,10 @@ final class Attachment implements Closeable {
   private volatile ArrayLink.State state = new ArrayLink.State("", "");
   private volatile Optional<Path> device = Optional.empty();
   private volatile boolean ending;
+  private volatile boolean detachAnnounced;
+
+  /** Whether programs have kept the device from being detached for {@link #USERS_TIMEOUT}. */
+  private volatile boolean blockedByUsers;
 
   /** Whether it is recorded in this host's list. */
   private volatile boolean listed;
@@ -248,7 +258,99 @@ final class Attachment implements Closeable {
     save();
     Files.deleteIfExists(AttachedArray.link(name));
     Files.createSymbolicLink(AttachedArray.link(name), made.device());
-    watch = Optional.of(env.repeat("look at the size of " + name, LOOK_AT_SIZE, this::grow));
+    writebackSocket =
+        WritebackSocket.listen(
+            directory.resolve(WritebackSocket.NAME), this::writeBack, this::watchProgress, env);
+    watch =
+        Optional.of(
+            env.repeat(
+                "check the device of " + name,
+                POLL_INTERVAL,
+                () -> {
+                  checkDevice(made);
+                  grow();
+                }));
+  }
+
+  /** Detects that another program has disconnected the device, or has put swap space on it. */
+  private void checkDevice(HostDisk.Made made) {
+    if (!life.tryLock()) {
+      return;
+    }
+    try {
+      if (!made.connected().getAsBoolean()) {
+        deviceEnded("the kernel's connection to this process was closed");
+      }
+      List<Path> swap = SwapAreas.on(made.device());
+      for (Path area : swap) {
+        if (!reportedSwap.contains(area)) {
+          LOG.log(
+              Level.WARNING,
+              "{0}: swap space on an array can deadlock this host, because serving the array needs"
+                  + " memory; run swapoff {1}",
+              request.array(),
+              ShellWord.of(area.toString()));
+        }
+      }
+      reportedSwap = swap;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot check for swap space", e);
+    } finally {
+      life.unlock();
+    }
+  }
+
+  /** Makes stopping servers wait for the {@link #close} that follows. */
+  void announceDetach() {
+    detachAnnounced = true;
+  }
+
+  /** Returns a check of whether a writeback that starts now is still worth waiting for. */
+  BooleanSupplier watchProgress() {
+    var progress = new WritebackProgress(env.millis());
+    return () -> {
+      long sectors = device.map(HostDisk::sectorsWritten).orElse(0L);
+      return progress.sample(env.millis(), sectors, state.trouble().isEmpty()) && !blockedByUsers;
+    };
+  }
+
+  /**
+   * Writes back cached data for a server that is about to stop. If the array is about to be
+   * detached, this also waits for that, because unmounting writes to the array.
+   */
+  private void writeBack() {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    try {
+      do {
+        pause(); // A signal that was sent to both processes may reach this one later.
+        sync();
+      } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && isHostStopping())));
+    } catch (InterruptedIOException e) {
+      LOG.log(Level.DEBUG, "the writeback was interrupted", e);
+    }
+  }
+
+  private static boolean isHostStopping() {
+    try {
+      return HostProgram.runToAnyEnd("systemctl", "is-system-running").said().equals("stopping");
+    } catch (IOException e) {
+      return false; // This host does not use systemd.
+    }
+  }
+
+  private void sync() {
+    life.lock();
+    try {
+      record().withoutLostDevice().sync();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot write back cached data: {1}",
+          request.array(),
+          e.getMessage());
+    } finally {
+      life.unlock();
+    }
   }
 
   /**
@@ -296,6 +398,13 @@ final class Attachment implements Closeable {
           "{0}: {1}, and the device with it; detach it, and attach it again",
           request.array(),
           why);
+      try {
+        // The kernel may give the device to another array.
+        Files.deleteIfExists(AttachedArray.link(request.array()));
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "{0}: cannot remove the link to the device: {1}", request.array(), e);
+      }
       Runtime.getRuntime().halt(ExitCode.FAILED.code());
     }
   }
@@ -404,7 +513,7 @@ final class Attachment implements Closeable {
   private void takeAway() throws IOException {
     try {
       if (device.isPresent()) {
-        AttachedArray attached = record();
+        AttachedArray attached = record().withoutLostDevice();
         waitForUsers(() -> attached.unmount(env));
         ending = true;
         waitForUsers(() -> attached.disconnect(false, env));
@@ -417,6 +526,7 @@ final class Attachment implements Closeable {
       watch.ifPresent(looks -> looks.cancel(false));
       server.close();
       array.close();
+      writebackSocket.close();
       lock.close();
     }
   }
@@ -428,16 +538,20 @@ final class Attachment implements Closeable {
   }
 
   private void waitForUsers(Step step) throws IOException {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
     String told = "";
     while (true) {
       try {
         step.take();
+        blockedByUsers = false;
         return;
       } catch (CommandException e) {
         if (!e.getMessage().equals(told)) {
           LOG.log(Level.WARNING, "waits to be detached: {0}", e.getMessage());
           told = e.getMessage();
         }
+        sync(); // This process may be killed before the device is free.
+        blockedByUsers = env.millis() > deadline;
         pause();
       }
     }

@@ -17,7 +17,10 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
@@ -30,7 +33,6 @@ enum HostDisk {
     @Override
     Made make(Path directory, BlockDevice array, Consumer<String> whenEnded, Env env)
         throws IOException {
-      Path device = freeDevice();
       Path socket = directory.resolve(SOCKET);
       Files.deleteIfExists(socket);
       var exports = new NbdExports();
@@ -38,17 +40,20 @@ enum HostDisk {
       var server = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
       boolean done = false;
       try {
-        HostProgram.run(
-            "nbd-client",
-            "-unix",
-            socket.toString(),
-            device.toString(),
-            "-name",
-            array.name(),
-            "-block-size",
-            sectorBytes(array));
+        // Without a device argument, the kernel chooses a free device atomically.
+        Path device =
+            connectedDevice(
+                HostProgram.run(
+                    "nbd-client",
+                    "-unix",
+                    socket.toString(),
+                    "-name",
+                    array.name(),
+                    "-block-size",
+                    sectorBytes(array)));
+        Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
         done = true;
-        return new Made(device, server);
+        return new Made(device, server, () -> server.connections() > 0);
       } finally {
         if (!done) {
           server.close();
@@ -61,22 +66,22 @@ enum HostDisk {
       KernelNbd.resize(device, bytes);
     }
 
-    private Path freeDevice() throws IOException {
-      for (int i = 0; Files.exists(Path.of("/dev/nbd" + i)); i++) {
-        if (!Files.exists(Path.of("/sys/block/nbd" + i + "/pid"))) {
-          return Path.of("/dev/nbd" + i);
-        }
+    @Override
+    boolean owns(Path directory, Path device) {
+      Path recorded = directory.resolve(CLIENT_PID);
+      try {
+        String client = Files.readString(sys(device, "pid"));
+        // Older releases did not record the client.
+        return Files.notExists(recorded) || Files.readString(recorded).equals(client);
+      } catch (IOException e) {
+        return false; // The device is not configured.
       }
-      throw new CommandException(
-          ExitCode.FAILED,
-          "all of the kernel's NBD devices are in use; detach one, or load the module with more"
-              + " (modprobe nbd nbds_max=64)");
     }
 
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
-      if (device.isPresent() && Files.exists(sys(device.get(), "pid"))) {
+      if (device.isPresent() && owns(directory, device.get())) {
         HostProgram.run("nbd-client", "-d", device.get().toString());
       }
     }
@@ -130,7 +135,9 @@ enum HostDisk {
                 sectorBytes(array),
                 file.toString());
         done = true;
-        return new Made(Path.of(device), () -> {}); // it ends with the mount
+        Path loop = Path.of(device);
+        // The server stops when the file is unmounted.
+        return new Made(loop, () -> {}, () -> owns(directory, loop));
       } finally {
         if (!done) {
           disconnect(directory, Optional.empty(), true, env);
@@ -142,6 +149,14 @@ enum HostDisk {
     void grow(Path directory, Path device, long bytes) throws IOException {
       learnSize(directory.resolve(FILE));
       HostProgram.run("losetup", "--set-capacity", device.toString());
+    }
+
+    @Override
+    boolean owns(Path directory, Path device) {
+      // The start of the path depends on symbolic links and on the reader's mount namespace.
+      String backing = file(device);
+      return backing.equals(NOWHERE)
+          || backing.contains("/" + directory.getFileName() + "/" + FILE);
     }
 
     // a loop device takes the size that the kernel has for the file, which asks for it only here
@@ -216,12 +231,46 @@ enum HostDisk {
   /** The server's socket, in the attachment's directory. */
   static final String SOCKET = "nbd";
 
+  /** The file with the process ID that the kernel shows for the attachment's NBD connection. */
+  static final String CLIENT_PID = "nbd-client.pid";
+
+  private static final Pattern CONNECTED = Pattern.compile("Connected (/dev/nbd[0-9]+)");
+
+  /** The index of the count of written sectors in a block device's {@code stat} file. */
+  private static final int SECTORS_WRITTEN = 6;
+
   /**
    * A block device of this host.
    *
    * @param server to be closed when the device has been taken away
+   * @param connected whether the kernel still sends the device's requests to this process
    */
-  record Made(Path device, Closeable server) {}
+  record Made(Path device, Closeable server, BooleanSupplier connected) {}
+
+  /** Returns whether a device still belongs to the attachment with this directory. */
+  abstract boolean owns(Path directory, Path device);
+
+  /** Returns the device that the output of {@code nbd-client} names. */
+  static Path connectedDevice(String output) throws CommandException {
+    Matcher device = CONNECTED.matcher(output);
+    if (!device.find()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "nbd-client did not report a device (%s); install a version with netlink support, or use --via fuse"
+              .formatted(output.replace('\n', ' ')));
+    }
+    return Path.of(device.group(1));
+  }
+
+  /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
+  static long sectorsWritten(Path device) {
+    try {
+      return Long.parseLong(
+          Files.readString(sys(device, "stat")).strip().split(" +", -1)[SECTORS_WRITTEN]);
+    } catch (IOException e) {
+      return 0;
+    }
+  }
 
   /**
    * Makes the device.

@@ -14,6 +14,10 @@ final class HostProgram {
   /** Where root's programs are, also for a shell that does not look there. */
   private static final String ROOTS = "/usr/sbin:/usr/bin:/sbin:/bin";
 
+  /** A child that inherited these would report its own state as that of the calling service. */
+  private static final List<String> SERVICE_VARIABLES =
+      List.of("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");
+
   private HostProgram() {}
 
   static boolean exists(String name) {
@@ -26,6 +30,7 @@ final class HostProgram {
   static ProcessBuilder builder(List<String> command) {
     var builder = new ProcessBuilder(command);
     builder.environment().merge("PATH", ROOTS, (own, more) -> own + ":" + more);
+    builder.environment().keySet().removeAll(SERVICE_VARIABLES);
     builder.environment().put("LC_ALL", "C.UTF-8");
     return builder.redirectErrorStream(true);
   }

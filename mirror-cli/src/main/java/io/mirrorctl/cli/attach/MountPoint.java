@@ -67,7 +67,7 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /** Names of files are bytes, which need not be text; a URL can have all of them. */
-  private static Path path(String field) {
+  static Path path(String field) {
     String name =
         ESCAPED.matcher(field).replaceAll(match -> quoteReplacement(character(match.group(1))));
     var url = new StringBuilder("file://");

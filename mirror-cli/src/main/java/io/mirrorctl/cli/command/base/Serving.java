@@ -7,10 +7,15 @@ import io.mirrorctl.node.answer.PlainText;
 import io.mirrorctl.node.daemon.process.ServiceNotice;
 import java.io.Closeable;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
 
 /** A process that serves until a signal ends it. */
 public final class Serving {
+  private static final Duration EXTENSION_INTERVAL = Duration.ofSeconds(5);
+
   private Serving() {}
 
   /** Has this done when the process is to end, after its service manager was notified. */
@@ -23,6 +28,12 @@ public final class Serving {
                   end.run();
                 },
                 "mirror-shutdown"));
+  }
+
+  /** Keeps the service manager from killing this process while its stop is advancing. */
+  public static Future<?> extendStopTimeout(BooleanSupplier advancing) {
+    return ServiceNotice.ofEnvironment()
+        .extendStopTimeout(EXTENSION_INTERVAL, advancing, Env.system());
   }
 
   /** Says that this process serves, and lets it, until a signal ends it. */

@@ -68,6 +68,6 @@ final class NodeLife {
       }
       return;
     }
-    Serving.end(started, console);
+    ServerStop.stop(started, console);
   }
 }

@@ -84,7 +84,7 @@ public final class ServeDiskCommand extends Subcommand {
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warn(config.http(), console);
     DiskServer server = DiskServer.start(config, Env.system());
-    Serving.onEnd(() -> Serving.end(server, console));
+    Serving.onEnd(() -> ServerStop.stop(server, console));
     if (!server.isDirect()) {
       console.note(
           "%s is on a file system without direct I/O, so a crash of this host loses what was not flushed",

@@ -19,6 +19,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 
 /**
  * Reports this process's progress to the service manager that started it, by the protocol of {@code
@@ -33,8 +34,9 @@ public final class ServiceNotice {
   /** What {@code sockaddr_un} has room for; a path ends with a NUL. */
   private static final int LONGEST_NAME = 107;
 
-  /** A node finishes its requests, gives its work to others and leaves its cluster in this time. */
-  private static final Duration LONGEST_STOP = Duration.ofSeconds(150);
+  /** Moves the stop deadline to 150 seconds after the message. Extensions do not add up. */
+  private static final String EXTEND_TIMEOUT =
+      "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);
 
   private final Optional<String> socket;
   private final Optional<Duration> patience;
@@ -90,10 +92,26 @@ public final class ServiceNotice {
     });
   }
 
-  /** It is about to end, which can take longer than managers wait by themselves. */
+  /** Reports that this process is stopping, and extends the stop timeout once. */
   public void stopping() {
-    tell(
-        "STOPPING=1\nEXTEND_TIMEOUT_USEC=" + TimeUnit.NANOSECONDS.toMicros(LONGEST_STOP.toNanos()));
+    tell("STOPPING=1\n" + EXTEND_TIMEOUT);
+  }
+
+  /**
+   * Extends the stop timeout periodically, until the result is cancelled. The manager kills a
+   * process that does not repeat the extension; see {@code systemd.service(5)}.
+   *
+   * @param advancing checked before each extension, so that a hung process is still killed
+   */
+  public Future<?> extendStopTimeout(Duration interval, BooleanSupplier advancing, Env env) {
+    return env.repeat(
+        "extend the stop timeout",
+        interval,
+        () -> {
+          if (advancing.getAsBoolean()) {
+            tell(EXTEND_TIMEOUT);
+          }
+        });
   }
 
   private void tell(String text) {

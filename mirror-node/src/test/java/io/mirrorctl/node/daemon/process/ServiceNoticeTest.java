@@ -17,6 +17,7 @@ import java.util.Optional;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -84,6 +85,31 @@ class ServiceNoticeTest {
     } finally {
       timer.shutdownNow();
       threads.shutdownNow();
+    }
+  }
+
+  @Test
+  void theStopTimeoutIsExtendedOnlyWhileTheStopAdvances() throws IOException {
+    ServiceNotice notice = listen(directory.resolve("notify").toString());
+    Env system = Env.system();
+    var checks = new AtomicInteger();
+    try (ScheduledExecutorService thread = Executors.newSingleThreadScheduledExecutor()) {
+      var _ =
+          notice.extendStopTimeout(
+              Duration.ofMillis(5),
+              () -> {
+                if (checks.incrementAndGet() == 5) {
+                  notice.ready("fifth check");
+                }
+                return checks.get() <= 2;
+              },
+              new Env(system.ticker(), system.wallClock(), system.random(), thread, thread));
+
+      assertThat(heard.lines().limit(3))
+          .containsExactly(
+              "EXTEND_TIMEOUT_USEC=150000000",
+              "EXTEND_TIMEOUT_USEC=150000000",
+              "READY=1|STATUS=fifth check");
     }
   }
 

@@ -1,0 +1,30 @@
+package io.mirrorctl.cli.command.server;
+
+import io.mirrorctl.cli.attach.LocalAttachments;
+import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.time.Duration;
+
+/** Stops a node or disk server after the attachments of its host have written back their data. */
+final class ServerStop {
+  /** The final flushes report no progress. A server that needs longer than this counts as hung. */
+  private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(10);
+
+  private ServerStop() {}
+
+  /** Closes the server and exits. A shutdown hook calls this. */
+  static void stop(Closeable server, Console console) {
+    Env env = Env.system();
+    Serving.end(
+        () -> {
+          try (server) {
+            var extension = Serving.extendStopTimeout(() -> true);
+            LocalAttachments.awaitWriteback(env);
+            var _ = env.after(CLOSE_TIMEOUT, () -> extension.cancel(false));
+          }
+        },
+        console);
+  }
+}
