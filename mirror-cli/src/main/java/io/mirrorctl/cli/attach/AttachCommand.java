@@ -30,10 +30,14 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "attach",
     description = {
-      "Make a block device of an array, and mount it.",
-      "If its node dies, requests wait, then continue through the next one, or through the same one"
-          + " when it is back. One host at a time can have an array attached. Needs root.",
-      "It logs to /run/mirrorctl/attach/NAME/log, and with --foreground to standard error."
+      "Attach an array as a block device, and mount it.",
+      "If the node fails, requests wait and then continue through the next node, or"
+          + " through the same node when it returns. Only one host at a time can attach an"
+          + " array. This command requires root. Do not put swap space on an array: it can"
+          + " deadlock the host.",
+      "The log is written to /run/mirrorctl/attach/NAME/log, or to standard error with"
+          + " --foreground. $MIRRORCTL_RUNTIME_DIRECTORY replaces the directory for"
+          + " attachments; nodes and disk servers on this host need the same value."
     })
 public final class AttachCommand extends DiskSubcommand {
   private static final Duration TRY_AGAIN = Duration.ofSeconds(1);
@@ -41,53 +45,57 @@ public final class AttachCommand extends DiskSubcommand {
   @Parameters(paramLabel = "NAME", arity = "0..1", description = "The array.")
   private Optional<String> name;
 
-  @Option(names = "--list", description = "Show what this host has attached.")
+  @Option(names = "--list", description = "List the arrays attached to this host.")
   private boolean list;
 
   @Option(
       names = "--nbd",
       paramLabel = "ADDR",
       description =
-          "A node that serves the array: host:port or unix:PATH, as its --nbd says, or a URL such as"
-              + " nbds://host. Repeat it to name several nodes. Default: the node at --socket.")
+          "The NBD address of a node that serves the array: host:port, unix:PATH, or a URL"
+              + " such as nbds://host. Repeat this option to list several nodes. Default: the node"
+              + " at --socket.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
       names = "--at",
       paramLabel = "DIR",
-      description = "Mount its file system at this empty directory.")
+      description = "Mount the array's file system on this empty directory.")
   private Optional<Path> at;
 
   @Option(
       names = {"-o", "--mount-options"},
       paramLabel = "OPTIONS",
-      description = "With --at: options for mount -o.")
+      description = "Options to pass to mount -o when --at is given.")
   private Optional<String> mountOptions;
 
   @Option(
       names = "--via",
       paramLabel = "nbd|fuse",
       description =
-          "nbd: the kernel's module nbd and the program nbd-client. fuse: the kernel's module fuse and a"
-              + " loop device. Default: the first that this host has.")
+          "How to create the device: nbd uses the nbd kernel module and nbd-client; fuse uses"
+              + " FUSE and a loop device. Default: nbd if available, otherwise fuse.")
   private Optional<HostDisk> via;
 
   @Option(
       names = "--foreground",
       description =
-          "Stay until SIGTERM, which unmounts and detaches the array. Print a line when the device is"
-              + " there: ready name=... device=..., and with --at at=...")
+          "Run until SIGTERM, then unmount and detach the array. When the device is"
+              + " available, print one line: ready name=... device=..., followed by at=... if --at"
+              + " is given.")
   private boolean foreground;
 
   @Option(
       names = "--wait",
-      description = "Wait while no node answers, or another host has the array attached.")
+      description =
+          "Wait instead of failing if no node responds or another host has attached the"
+              + " array.")
   private boolean patient;
 
   @Option(
       names = "--socket",
       paramLabel = "PATH",
-      description = "Control socket of the node; else $MIRRORCTL_SOCKET, else the default one.")
+      description = "The node's control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
   private Optional<Path> socket;
 
   @Override

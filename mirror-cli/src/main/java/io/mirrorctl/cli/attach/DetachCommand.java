@@ -19,8 +19,8 @@ public final class DetachCommand extends Subcommand {
   @Option(
       names = "--force",
       description =
-          "Detach it even if no node answers or a program uses it. Data that has not been written is"
-              + " lost.")
+          "Detach the array even if no node responds or a program is using it. Data that has"
+              + " not been written back is lost.")
   private boolean force;
 
   @Override

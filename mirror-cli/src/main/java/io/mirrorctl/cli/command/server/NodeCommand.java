@@ -43,10 +43,11 @@ import picocli.CommandLine.ParseResult;
     name = "node",
     description = {
       "Run a node, which serves arrays, until SIGTERM.",
-      "When it serves, it prints one line: ready name=... socket=... nbd=..., with --iscsi"
-          + " iscsi=..., with --http http=..., and in a cluster zookeeper=...",
-      "On SIGTERM it finishes its requests, stops its arrays and leaves the cluster. Exit code 1"
-          + " means that it could not leave in time: the other nodes then treat it as dead."
+      "When the node is ready, it prints one line: ready name=... socket=... nbd=...,"
+          + " followed by iscsi=..., http=... and zookeeper=... where they apply.",
+      "On SIGTERM, the node waits for the attachments on this host to write back their"
+          + " data, finishes its requests, stops its arrays and leaves the cluster. If it cannot"
+          + " leave in time, it exits with status 1 and the other nodes treat it as dead."
     })
 public final class NodeCommand extends DiskSubcommand {
   /** The port IANA registered for iSCSI. */
@@ -56,9 +57,9 @@ public final class NodeCommand extends DiskSubcommand {
       names = "--config",
       paramLabel = "FILE",
       description = {
-        "Read options that are not on the command line from this YAML file, a line KEY: VALUE for"
-            + " each, where KEY is its name without the dashes. The file can also have disks, arrays and"
-            + " targets: see mirrorctl help config."
+        "Read options from this YAML file, as KEY: VALUE, where KEY is the option name"
+            + " without the leading dashes. The command line takes precedence. The file can also"
+            + " define disks, arrays and targets; see mirrorctl help config."
       })
   private Optional<Path> config;
 
@@ -66,34 +67,34 @@ public final class NodeCommand extends DiskSubcommand {
       names = "--name",
       paramLabel = "NAME",
       description =
-          "The node's name. Needed. In a cluster no other node may have it, and it must not change.")
+          "The node's name (required). It must be unique in the cluster and must not change.")
   private Optional<String> name;
 
   @Option(
       names = "--nbd",
       paramLabel = "ADDR",
       description =
-          "Offer the arrays over NBD at host:port or unix:PATH. Port 0 takes a free one. May be"
-              + " repeated. :port without a host listens on every interface: see --allow. At 127.0.0.1"
-              + " every user of this host can read and write, at a unix socket only users with write"
-              + " permission on it.")
+          "Export the arrays over NBD at host:port or unix:PATH. Port 0 selects a free port."
+              + " May be repeated. :port without a host listens on every interface; see --allow."
+              + " Every local user can read and write through 127.0.0.1, whereas a Unix socket"
+              + " requires write permission.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
       names = "--iscsi",
       paramLabel = "ADDR",
       description =
-          "Let iSCSI initiators log in at this address, or host:port; port 3260 if left out. May be"
-              + " repeated. mirrorctl target decides what they see and which of them may log in; see"
-              + " also --allow.")
+          "Accept iSCSI logins at host or host:port. The default port is 3260. May be"
+              + " repeated. Use the target command to configure LUNs and access rights; see also"
+              + " --allow.")
   private List<String> iscsi = new ArrayList<>();
 
   @Option(
       names = "--iscsi-sessions",
       paramLabel = "N",
       description =
-          "Sessions of iSCSI initiators at a time; one for each path of each host to each target. If"
-              + " left out, one for each MiB of the node's heap, and 64 at least.")
+          "The maximum number of concurrent iSCSI sessions. Each path from a host to a target"
+              + " uses one. Default: one per MiB of the node's heap, and at least 64.")
   private Optional<Integer> iscsiSessions;
 
   @Mixin private InterlinkOptions interlink;
@@ -101,7 +102,7 @@ public final class NodeCommand extends DiskSubcommand {
   @Option(
       names = "--socket",
       paramLabel = "PATH",
-      description = "The control socket; else $MIRRORCTL_SOCKET, else the default one.")
+      description = "The control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
   private Optional<Path> socket;
 
   @Mixin private HttpOption http;
@@ -118,12 +119,12 @@ public final class NodeCommand extends DiskSubcommand {
 
   @Option(
       names = "--run",
-      description = "Start the arrays of --assemble although members are missing.")
+      description = "Start the arrays given by --assemble even if members are missing.")
   private boolean run;
 
   @Option(
       names = "--readonly",
-      description = "Write nothing at all to the disks of the arrays of --assemble.")
+      description = "Never write to the disks of the arrays given by --assemble.")
   private boolean readOnly;
 
   @Option(
@@ -136,26 +137,26 @@ public final class NodeCommand extends DiskSubcommand {
   @Option(
       names = "--coherent",
       description =
-          "Order requests of different nodes to one block of the arrays of --assemble. Must be the same"
-              + " on all nodes. Arrays in a configuration file have a key coherent for that.")
+          "Serialize requests from different nodes to the same block, for the arrays given by"
+              + " --assemble. All nodes must use the same setting. For arrays in a configuration"
+              + " file, use the key coherent.")
   private boolean coherent;
 
   @Option(
       names = "--disk-timeout",
       paramLabel = "TIME|off",
       description =
-          "If a disk has answered nothing for this time, the array continues without it: 30s if left"
-              + " out, off for no limit. A shared array waits for 20s at most, then fails a local disk on"
-              + " all nodes. The last disk with all data never fails, but requests do if its server"
-              + " is silent for 60s or refuses connections for 30s.")
+          "Fail a disk that has not responded for this long. The default is 30s; off disables"
+              + " the timeout. A shared array waits at most 20s, then fails a local disk on all"
+              + " nodes. The last in-sync disk is never failed, but requests fail if its server is"
+              + " unresponsive for 60s or refuses connections for 30s.")
   private Optional<String> diskTimeout;
 
   @Mixin private ClusterOptions cluster;
 
   @Option(
       names = "--check",
-      description =
-          "Start nothing. Only check whether a node can start with these options and this file.")
+      description = "Validate the options and the configuration file without starting the node.")
   private boolean check;
 
   @Override

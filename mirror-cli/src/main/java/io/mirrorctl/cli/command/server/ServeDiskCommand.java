@@ -27,8 +27,10 @@ import picocli.CommandLine.Parameters;
     name = "serve-disk",
     description = {
       "Serve one raw disk to nodes, until SIGTERM.",
-      "It refuses nodes that are dead, whatever they still send. When it serves it prints"
-          + " one line: ready disk=... name=... nbd=... state=..., and with --http http=..."
+      "The server rejects all requests from fenced nodes. When it is ready, it prints one"
+          + " line: ready disk=... name=... nbd=... state=..., followed by http=... if --http is"
+          + " given. On SIGTERM, it first waits for the attachments on this host to write back"
+          + " their data."
     })
 public final class ServeDiskCommand extends Subcommand {
   @Parameters(paramLabel = "DISK", description = "A file or block device.")
@@ -38,39 +40,41 @@ public final class ServeDiskCommand extends Subcommand {
       names = "--nbd",
       paramLabel = "ADDR",
       description =
-          "Listen at host:port or unix:PATH; port 0 takes a free one. May be repeated. Needed unless"
-              + " systemd or a client hands over a socket. :port without a"
-              + " host is every interface: see --allow. Every user of this host can read and write at"
-              + " 127.0.0.1; a unix socket is for those who may write to it.")
+          "Listen at host:port or unix:PATH. Required unless socket activation is used. Port"
+              + " 0 selects a free port. May be repeated. :port without a host listens on every"
+              + " interface; see --allow. Every local user can read and write through 127.0.0.1,"
+              + " whereas a Unix socket requires write permission.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
       names = "--name",
       paramLabel = "NAME",
-      description =
-          "Name of the export, the file name of DISK if left out; URLs may leave it out too.")
+      description = "The export name, which URLs may omit. Default: the file name of DISK.")
   private Optional<String> name;
 
   @Option(
       names = "--state",
       paramLabel = "FILE",
       description =
-          "Where it is kept which nodes are refused, for later runs: keep this file with the disk."
-              + " DISK.fences if left out; for a"
-              + " block device a file in ~/.local/state/mirrorctl/fences (/var/lib/mirrorctl/fences for"
-              + " root), which goes by DISK as it is written here.")
+          "The file that records fenced nodes across restarts. Keep it with the disk."
+              + " Default: DISK.fences, or for a block device, a file in"
+              + " ~/.local/state/mirrorctl/fences (/var/lib/mirrorctl/fences for root) that is named"
+              + " after the DISK argument.")
   private Optional<Path> state;
 
   @Option(
       names = "--allow-anonymous",
       description =
-          "Let clients that are no nodes of a cluster write although nodes have used the disk, while"
-              + " none is connected; else they can only read then. For create and zero-superblock.")
+          "Allow clients other than cluster nodes to write while no node is connected, as"
+              + " create and zero-superblock need to. By default, such clients can only read a disk"
+              + " that a cluster has used.")
   private boolean anonymousWriters;
 
   @Option(
       names = "--force",
-      description = "Serve a disk that holds something and is no member of an array.")
+      description =
+          "Serve a disk that contains data and is not an array member. Clients can overwrite"
+              + " that data.")
   private boolean force;
 
   @Mixin private HttpOption http;
