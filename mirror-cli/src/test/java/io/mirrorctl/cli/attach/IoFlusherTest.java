@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.attach;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
+import io.mirrorctl.core.block.HostNeeds;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
@@ -66,8 +66,9 @@ class IoFlusherTest {
   }
 
   @Test
+  @Tag("nightly")
   void whatIsStartedByOneIsOne() throws IOException {
-    assumeThat(IoFlusher.become()).as("root of this host may do that").isTrue();
+    HostNeeds.require(IoFlusher.become(), "CAP_SYS_RESOURCE");
 
     assertThat(IoFlusher.isOne()).isTrue();
     String[] ofProgram = HostProgram.run("cat", "/proc/self/stat").split(" ", -1);

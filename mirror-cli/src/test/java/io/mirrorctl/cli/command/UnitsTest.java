@@ -2,13 +2,13 @@ package io.mirrorctl.cli.command;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
 import com.google.common.base.Splitter;
 import com.google.common.collect.ArrayListMultimap;
 import com.google.common.collect.ListMultimap;
 import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.Manual;
+import io.mirrorctl.core.block.HostNeeds;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -61,7 +61,7 @@ class UnitsTest {
 
   /** What systemd finds wrong with a unit. */
   private static String said(Path unit) throws IOException, InterruptedException {
-    assumeThat(Files.isExecutable(PROGRAM)).as(PROGRAM + " is there").isTrue();
+    HostNeeds.require(Files.isExecutable(PROGRAM), PROGRAM.toString());
     Process check =
         new ProcessBuilder(PROGRAM.toString(), "verify", "--man=no", unit.toString())
             .redirectErrorStream(true)
@@ -153,7 +153,7 @@ class UnitsTest {
     String line = Manual.block("mounting.md", "x-systemd.requires");
     assertThat(Files.readString(UNITS.resolve("mirrorctl-attach@.service")))
         .contains(line.replace("vol", "NAME").replace("/data", "DIR"));
-    assumeThat(Files.isExecutable(FSTAB_READER)).as(FSTAB_READER + " is there").isTrue();
+    HostNeeds.require(Files.isExecutable(FSTAB_READER), FSTAB_READER.toString());
     Path made = Files.createDirectory(directory.resolve("units"));
     var reader =
         new ProcessBuilder(

@@ -3,9 +3,9 @@ package io.mirrorctl.node.daemon.process;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatCode;
-import static org.assertj.core.api.Assumptions.assumeThat;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.env.Env;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -50,7 +50,7 @@ class ServiceNoticeTest {
   }
 
   private ServiceNotice listen(String name) throws IOException {
-    assumeThat(Files.isExecutable(PYTHON)).as(PYTHON + " is there").isTrue();
+    HostNeeds.require(Files.isExecutable(PYTHON), PYTHON.toString());
     manager = new ProcessBuilder(PYTHON.toString(), "-c", MANAGER, name).start();
     heard = manager.inputReader(UTF_8);
     assertThat(heard.readLine()).isEqualTo("listening");
