@@ -74,7 +74,7 @@ class ManualIT {
         .directory(directory)
         .environment("XDG_STATE_HOME", directory.resolve("state"))
         .environment("MIRRORCTL_SOCKET", directory.resolve("run/mirrorctl/node.sock"))
-        .environment("RUNTIME_DIRECTORY", directory.resolve("run/mirrorctl"))
+        .environment("MIRRORCTL_RUNTIME_DIRECTORY", directory.resolve("run/mirrorctl"))
         .run()
         .out()
         .replace(directory.toString(), "")
