@@ -1,7 +1,9 @@
 package io.mirrorctl.cli.command.cluster;
 
+import io.mirrorctl.cli.attach.LocalAttachments;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
@@ -60,6 +62,7 @@ public final class ClusterCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
+      LocalAttachments.awaitWriteback(Env.system());
       return order(console, new NodeRequest.Leave(shutdown));
     }
   }
