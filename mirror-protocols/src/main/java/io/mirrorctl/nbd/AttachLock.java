@@ -81,10 +81,9 @@ public interface AttachLock {
       if (returns) {
         return Optional.of(
             isOfNobody()
-                ? "the cluster does not know who had it attached, as the array or ZooKeeper's data was made"
-                    + " anew; "
+                ? "the cluster does not know who had it attached, because the array or ZooKeeper's data was recreated. Unwritten data will be lost, so save open files elsewhere; then "
                     + FOR_GOOD
-                : "%s has had it attached since, so what was not written yet is out of date; %s"
+                : "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
                     .formatted(holder.name(), FOR_GOOD));
       }
       return stands() && !holder.isOfHostOf(client) ? standing.apply(this) : Optional.empty();

@@ -35,9 +35,10 @@ public final class LunFile implements LunStore {
 
   private IOException unusable(String why) {
     return new IOException(
-        "%s cannot be used, and with it who has reserved this disk is not known: %s; restore it, or"
+        "%s cannot be used, so the reservations of this LUN are unknown: %s; restore it from a backup, or"
                 .formatted(file, why)
-            + " remove it once no initiator relies on a reservation");
+            + " remove it once no initiator relies on a reservation, because all reservations"
+            + " are lost and fenced initiators can write again");
   }
 
   @Override

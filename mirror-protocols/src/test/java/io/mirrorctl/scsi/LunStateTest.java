@@ -184,7 +184,7 @@ class LunStateTest {
     Files.writeString(file, "mirrorctl-lun 9\n");
     assertThatThrownBy(() -> LunState.open(new LunFile(file), IDENTITY, Env.system()))
         .isInstanceOf(IOException.class)
-        .hasMessageStartingWith(file + " cannot be used, and with it who has reserved this disk")
+        .hasMessageStartingWith(file + " cannot be used, so the reservations of this LUN")
         .hasMessageContaining("version 9");
   }
 

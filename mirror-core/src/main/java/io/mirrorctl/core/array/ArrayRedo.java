@@ -204,7 +204,9 @@ public final class ArrayRedo {
         OptionalLong used = firstData(made.start(), made.end());
         if (used.isPresent()) {
           throw ArrayException.refused(
-              "atomic writes take the last %d bytes of the array, and there is data at byte %d; --force overwrites it"
+              ("atomic writes take the last %d bytes of the array, and there is data at byte"
+                      + " %d; map the array without --atomic, or move that data first: --force"
+                      + " overwrites it, and the data in that area is lost")
                   .formatted(made.end() - start, used.getAsLong()));
         }
       }

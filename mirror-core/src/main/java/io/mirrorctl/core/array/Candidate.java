@@ -42,8 +42,9 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
               "%s: not a member of an array: %s".formatted(device.name(), absent.reason()));
       case SuperblockRead.Corrupt corrupt ->
           throw ArrayException.failed(
-              ("%s: superblock is corrupt: %s is %s, expected %s; omit the disk (--run"
-                      + " starts a degraded array) and add it again later")
+              ("%s: superblock is corrupt: %s is %s, expected %s; omit this disk (--run starts"
+                      + " a degraded array), and verify your data before you add the disk again, because"
+                      + " the rebuild overwrites it")
                   .formatted(device.name(), corrupt.field(), corrupt.found(), corrupt.expected()));
       case SuperblockRead.Unsupported unsupported ->
           throw ArrayException.failed(
@@ -70,14 +71,15 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
   /** Refuses the disk because of what somebody else may have put there. */
   private ArrayException taken(String what) {
     return ArrayException.refused(
-        ("%s has %s, which may be newer than its md superblock; omit the disk, or use"
-                + " --force to erase that and keep the disk as a member%s")
+        ("%s has %s, which may be newer than its md superblock; omit this disk to keep"
+                + " that data. Otherwise, --force uses the disk as a member, and that data is"
+                + " lost%s")
             .formatted(
                 disk(),
                 what,
                 metadata.bitmapKind() == BitmapKind.CLUSTERED
-                    ? "; --force also takes the array from other nodes that appear to"
-                        + " be using it"
+                    ? "; --force also takes the array from other nodes, which destroys data if they"
+                        + " still write to it"
                     : ""));
   }
 

@@ -32,9 +32,9 @@ final class DiskProof {
       return Candidate.of(device, metadata);
     }
     throw ArrayException.refused(
-        ("%s is not the disk that it was: it has %s; if disks have changed places,"
-                + " reconnect the correct one; otherwise remove it from the array, and add it"
-                + " again only if its contents are not needed")
+        ("%s is not the disk that it was: it has %s; if disks were swapped, reconnect"
+                + " the correct one. Otherwise, remove it from the array; if you then add it"
+                + " again, its current contents are lost")
             .formatted(member.disk(), contents(device, read, set)));
   }
 

@@ -71,7 +71,8 @@ final class DiskReturn {
                 : members.current().inSync().stream().map(Leg::member).toList());
     if (owner.isPresent()) {
       throw ArrayException.refused(
-          "%s has %s, which may be newer than its md superblock; %sadd --force overwrites it"
+          ("%s has %s, which may be newer than its md superblock; use another disk to keep"
+                  + " that data. Otherwise, %sadd --force overwrites it, and that data is lost")
               .formatted(
                   candidate.disk(), owner.get(), attached == null ? "" : "remove the disk, then "));
     }
@@ -82,13 +83,17 @@ final class DiskReturn {
     if (!leftByThisArray && (own.events() > set.events() || Halves.wentOnWithout(own, roles))) {
       throw ArrayException.refused(
           candidate.disk()
-              + " went on without this array's members and may hold newer data; zero-superblock it"
-              + " and add it if that data is not wanted");
+              + " was used without this array's members and may hold newer data; to save that"
+              + " data, stop the array, assemble the disk alone with --readonly --run, and copy"
+              + " the data. If you run zero-superblock on the disk and add it, that data is lost");
     }
     int role = vacantRole(set, own.role());
     if (role < 0) {
       throw ArrayException.failed(
-          candidate.disk() + ": no role is vacant; zero-superblock it and add it as a spare");
+          candidate.disk()
+              + ": no role is vacant; make room for it with grow --members, or run"
+              + " zero-superblock on it and add it as a spare, in which case its old contents"
+              + " are lost");
     }
     return role;
   }

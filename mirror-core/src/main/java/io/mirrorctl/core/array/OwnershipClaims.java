@@ -437,7 +437,7 @@ final class OwnershipClaims {
     boolean otherEnsemble =
         ClaimWatch.block(found.read()).filter(b -> b.owner().cluster().isEmpty()).isEmpty();
     return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop it"
-            + " there first, --force does not help")
+            + " there first, because --force does not override an active claim")
         .formatted(
             found.place().member(),
             who(found),
@@ -450,9 +450,9 @@ final class OwnershipClaims {
             .map(block -> ", last at %s by its clock".formatted(time(block)))
             .orElse("");
     return ("%s says that it is in use by %s, not through this node's ZooKeeper ensemble;"
-            + " the claim was not renewed during a wait of %d s%s. --force takes the array,"
-            + " which destroys data if the owner is only paused or cut off from the disks and"
-            + " later resumes")
+            + " the claim was not renewed for %d s%s. Use the owner's ensemble, or first make"
+            + " sure that the owner is stopped: --force takes the array, which destroys data"
+            + " if the owner is only paused or disconnected and later resumes")
         .formatted(
             found.place().member(),
             who(found),

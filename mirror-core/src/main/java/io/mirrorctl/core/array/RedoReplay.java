@@ -118,7 +118,9 @@ final class RedoReplay {
     }
     if (!options.force()) {
       throw ArrayException.failed(
-          "an atomic write may have been cut off, and cannot be read: %s; --force gives it up"
+          ("an atomic write may have been interrupted, and its redo record cannot be read:"
+                  + " %s; try again with all members connected and readable. Otherwise, --force"
+                  + " discards the write, which may leave its blocks partly old and partly new")
               .formatted(cause.getMessage()),
           cause);
     }
@@ -138,9 +140,10 @@ final class RedoReplay {
     boolean enough = area.places() >= redo.placesNeeded();
     if (!enough) {
       notices.add(
-          "there are no atomic writes, because the redo area was created for fewer"
-              + " nodes than the bitmap now has; to create a new one, run mirrorctl target"
-              + " unmap, then target map with --atomic --force");
+          "atomic writes are off, because their redo area was created for fewer nodes;"
+              + " ordinary writes still work. To create a larger area, first move any data away"
+              + " from the end of the array, where it would be lost; then run mirrorctl target"
+              + " unmap, and target map with --atomic --force");
     }
     return enough;
   }
@@ -169,8 +172,9 @@ final class RedoReplay {
       empty = redo.find();
       if (empty.isPresent() && !redo.isEmpty(empty.get())) {
         notices.add(
-            "atomic writes are off, because another program may have data at the end of"
-                + " the array; to overwrite it, run mirrorctl target unmap, then target map"
+            "atomic writes are off, because another program may have data at the end of the"
+                + " array; ordinary writes still work. To enable atomic writes, first move that"
+                + " data, which would be lost; then run mirrorctl target unmap, and target map"
                 + " with --atomic --force");
         for (int number = 0; number < empty.get().places(); number++) {
           redo.place(empty.get(), number).read(this::leave);
@@ -194,7 +198,9 @@ final class RedoReplay {
     } catch (DeviceException e) {
       if (!options.force()) {
         throw ArrayException.failed(
-            "an atomic write of %d bytes at byte %d was cut off, and cannot be finished: %s; --force gives it up"
+            ("an atomic write of %d bytes at byte %d was interrupted and cannot be finished:"
+                    + " %s; fix the disk error and try again. Otherwise, --force discards the write,"
+                    + " which may leave its blocks partly old and partly new")
                 .formatted(written.remaining(), offset, e.getMessage()),
             e);
       }

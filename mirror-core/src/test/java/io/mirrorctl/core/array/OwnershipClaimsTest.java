@@ -157,7 +157,7 @@ class OwnershipClaimsTest {
               ArrayException.class,
               e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
           .hasMessageContaining("in use by node one, which has it for itself")
-          .hasMessageContaining("--force does not help");
+          .hasMessageContaining("--force does not override");
       assertThat(second.changes).hasValue(0);
       write(first, 0, 2, 4096);
       assertThat(read(first, 0, 4096)).isEqualTo(bytes(2, 4096));

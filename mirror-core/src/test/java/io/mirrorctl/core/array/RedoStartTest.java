@@ -137,7 +137,7 @@ class RedoStartTest {
   void anUnreadablePlaceIsGivenUpByForce() throws IOException {
     disks.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));
 
-    assertThatThrownBy(() -> assemble(disks)).hasMessageContaining("--force gives it up");
+    assertThatThrownBy(() -> assemble(disks)).hasMessageContaining("--force discards the write");
 
     List<SimDisk> again = ArrayRig.reopen(disks);
     again.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));

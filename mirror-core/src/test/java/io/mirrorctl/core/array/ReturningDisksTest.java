@@ -106,7 +106,7 @@ class ReturningDisksTest {
       exchange(disks.get(1), contents(half));
       byte[] before = contents(disks.get(1));
       assertThatThrownBy(() -> mirror.array().members().reAdd("disk1"))
-          .hasMessageContaining("went on without this array's members");
+          .hasMessageContaining("was used without this array's members");
       assertThat(contents(disks.get(1))).isEqualTo(before);
     }
   }

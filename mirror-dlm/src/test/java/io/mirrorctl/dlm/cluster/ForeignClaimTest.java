@@ -79,7 +79,7 @@ class ForeignClaimTest {
         throw new IOException("it wrote");
       });
       assertRefused(stranger, ArrayOptions.DEFAULT, "of cluster c, through another ZooKeeper");
-      assertRefused(stranger, FORCE, "--force does not help");
+      assertRefused(stranger, FORCE, "--force does not override");
       assertThat(claims(rig, 0)).filteredOn(ClaimBlock::isHeld).hasSize(2);
       first.write(0, 2, 4096);
       assertThat(second.read(0, 4096)).isEqualTo(bytes(2, 4096));

@@ -74,7 +74,9 @@ record ClusterEntry(
       case UNREACHABLE -> "; check the address, and check that ZooKeeper is running there";
       case NO_QUORUM -> "; a majority of its servers must be running";
       case USER_REFUSED -> "; check --zookeeper-user or --zookeeper-jaas";
-      case FOREIGN_ROOT -> "; choose another name for --cluster, or remove what is there";
+      case FOREIGN_ROOT ->
+          "; choose another name for --cluster. Remove the existing znodes only if no"
+              + " application needs them, because their data is lost";
       case OTHER_FORMAT -> "; run the same release on all nodes";
       case TLS_REFUSED -> "; check --zookeeper-tls-ca and --zookeeper-tls-key";
       case TOO_OLD -> "; upgrade its servers one at a time";

@@ -113,7 +113,8 @@ public record ClusterMembers(
 
   /** The way out for a dead node that nobody fences. */
   static String vouching(String name) {
-    return "once you are sure that it writes no more: mirrorctl eject %s --fenced".formatted(name);
+    return "power the node off first, because it corrupts data if it can still write, and then run mirrorctl eject %s --fenced"
+        .formatted(name);
   }
 
   private static List<ArraySlot> slotsOf(Incarnation node, List<ClusterArray> arrays) {

@@ -35,7 +35,8 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
     }
     String who =
         nodes.isEmpty()
-            ? "no node has a fence command: a death waits for mirrorctl eject NODE --fenced"
+            ? "no node has a fence command: after a node fails, power it off so that it"
+                + " cannot corrupt data, and then run mirrorctl eject NODE --fenced"
             : "by the fence command of " + String.join(", ", nodes);
     return "required, " + who + trouble().map(text -> "; " + text).orElse("");
   }

@@ -81,7 +81,9 @@ final class TargetFiles implements TargetStore {
 
   private static IOException unusable(Path file, String why) {
     return new IOException(
-        "%s, which says what an iSCSI target offers, cannot be used: %s; restore it, or remove it and make the target anew"
+        ("%s, which defines an iSCSI target, cannot be used: %s; restore it from a"
+                + " backup. If you remove it instead, the target's LUN mappings and access rules"
+                + " are lost, and you must create the target again")
             .formatted(file, why));
   }
 
@@ -110,7 +112,9 @@ final class TargetFiles implements TargetStore {
       return LunNumbers.decode(SmallFile.readText(file));
     } catch (CharacterCodingException | IllegalArgumentException e) {
       throw new IOException(
-          "%s, which says what numbers LUNs had, cannot be used: %s; restore it, or remove it if no host has a disk of %s open that was unmapped"
+          ("%s, which records previously used LUN numbers, cannot be used: %s; restore it"
+                  + " from a backup. Remove it only if no host still has an unmapped LUN of %s open,"
+                  + " because that host could overwrite another array that reuses the number")
               .formatted(file, e.getMessage(), target),
           e);
     }

@@ -30,7 +30,8 @@ class FencingReportTest {
     assertThat(new FencingReport(true, List.of("n1"), List.of("n3")).text())
         .contains("n3, of an older release, will not wait for it without --fence");
     assertThat(new FencingReport(true, List.of(), List.of()).text())
-        .contains("a death waits for mirrorctl eject NODE --fenced");
+        .contains(
+            "power it off so that it cannot corrupt data, and then run mirrorctl eject NODE --fenced");
   }
 
   @Test
@@ -48,6 +49,7 @@ class FencingReportTest {
     assertThat(events.getLast().name()).isEqualTo("unfenced");
     assertThat(events.getLast().message())
         .endsWith(
-            "the switch is off; once you are sure that it writes no more: mirrorctl eject n3 --fenced");
+            "the switch is off; power the node off first, because it corrupts data if it can"
+                + " still write, and then run mirrorctl eject n3 --fenced");
   }
 }

@@ -92,9 +92,10 @@ final class FenceState {
 
   private IOException notOurs(String why) {
     return new IOException(
-        "%s cannot be used, so it is not known which nodes are fenced from this disk: %s; restore"
+        "%s cannot be used, so the list of fenced nodes is unknown: %s; restore"
                 .formatted(file, why)
-            + " it, or remove it once every node that may have the disk open has been restarted");
+            + " it from a backup. Remove it only after restarting every node that may have"
+            + " the disk open, because a fenced node could otherwise corrupt the disk");
   }
 
   /** Keeps these; durable when it returns. */

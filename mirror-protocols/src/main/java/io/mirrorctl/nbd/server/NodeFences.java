@@ -281,7 +281,9 @@ public final class NodeFences {
   private void checkRoom(NodeIdentity who) throws RefusedException {
     if (fenced.size() >= MOST_NODES && !fenced.containsKey(node(who))) {
       throw new RefusedException(
-          "%d nodes have used the disk, more are not kept; remove %s"
+          ("the limit of %d nodes that have used the disk is reached; stop all nodes that"
+                  + " may have the disk open, then remove %s and restart this server. Removing the"
+                  + " file earlier could let a fenced node corrupt the disk")
               .formatted(MOST_NODES, state.file()));
     }
   }

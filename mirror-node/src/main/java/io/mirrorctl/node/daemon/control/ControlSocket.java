@@ -165,8 +165,7 @@ public final class ControlSocket implements Closeable {
         .isOther()) {
       throw new CommandException(
           ExitCode.FAILED,
-          ("control socket %s: the path exists but is not a socket; remove it or specify"
-                  + " another path with --socket")
+          "control socket %s: the path exists and is not a socket; choose another path with --socket, or move the existing file"
               .formatted(path));
     }
     Files.delete(path);

@@ -335,7 +335,9 @@ public final class ArrayDecision {
     for (String disk : older.names()) {
       others.add(
           new Sight.LeftOut(
-              "%s is an older state of a member, or a copy; to have it overwritten: mirrorctl assemble %s %s"
+              ("%s is an older state of a member, or a copy; to keep it, add another disk"
+                      + " instead. This command rebuilds it, and its current contents are lost:"
+                      + " mirrorctl assemble %s %s")
                   .formatted(disk, name, typed)));
     }
     members = members.minus(older);
@@ -388,7 +390,9 @@ public final class ArrayDecision {
         && members.stream().map(Found::device).noneMatch(last.get().holders()::contains)) {
       refuseLeftBehind(array); // names the right disks, if they are there
       throw ArrayException.refused(
-          "%s had been given up when the array was last in use here, on %s; start it with a disk of those, or, if all are lost for good, with --run --force"
+          ("%s had been given up when the array was last in use here, on %s; start the"
+                  + " array with one of those disks. If all of them are permanently lost, use --run"
+                  + " --force; all writes that the stale disk missed are then lost")
               .formatted(members.text(), String.join(" and ", last.get().shown())));
     }
   }
@@ -462,7 +466,8 @@ public final class ArrayDecision {
             ? "the array counts on a disk that came in later (number %s): if that is another one, name it instead; "
                 .formatted(atHand.absent().stream().map(String::valueOf).collect(joining(", ")))
             : "")
-        + "if the disk that belongs there is lost for good, --run starts the array without it";
+        + "reconnect the missing disk if possible. Otherwise, --run starts the array"
+        + " without it, and data that only that disk holds is lost";
   }
 
   /**

@@ -278,7 +278,8 @@ public final class DiskSearch {
                 .formatted(
                     disk,
                     owner.get(),
-                    "to use it as an array member anyway, run assemble NAME DISK... --force"));
+                    "use another disk to keep that data. Otherwise, assemble NAME DISK... --force"
+                        + " uses this disk as a member, and that data is lost"));
       }
       return switch (metadata.superblock()) {
         case SuperblockRead.Valid(Superblock superblock) ->

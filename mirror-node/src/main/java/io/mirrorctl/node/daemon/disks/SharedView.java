@@ -38,9 +38,10 @@ public final class SharedView {
     if (!isPromised(disk)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("%s: its server does not guarantee that all connections see the same data, so"
-                  + " another node could read stale data; use mirrorctl serve-disk there or, if"
-                  + " you know that the server is consistent, name the disk '%s' or use --force")
+          ("%s: its server does not guarantee that all connections see the same data; use"
+                  + " mirrorctl serve-disk there or, if you know that the server is consistent, name"
+                  + " the disk '%s'. Using --force skips this check, at the risk that nodes read"
+                  + " stale data and overwrite newer data with it")
               .formatted(disk.name(), NbdUri.parse(disk.name()).withMultiConn()));
     }
   }

@@ -146,8 +146,7 @@ final class ArrayChains {
               .by(disk)
               .since(millis)
               .advising(
-                  ("export the correct disk at that address; to continue without it, run"
-                          + " mirrorctl fail %s %s")
+                  "serve the correct disk at that address, or continue with one copy fewer: mirrorctl fail %s %s"
                       .formatted(array.name(), ShellWord.of(disk)));
       case ArrayWait.PagesUnderWay(int requests, long millis) ->
           Waiter.of(first(requests, "write", "writes"), "bitmap pages to be written to all disks")
@@ -204,8 +203,7 @@ final class ArrayChains {
                 .by(disk.name())
                 .atLeast(disk.requests().atLeastMillis())
                 .advising(
-                    ("see whether the disk still works; to continue without it, run"
-                            + " mirrorctl fail %s %s")
+                    "check whether the disk still works; if it does not, continue with one copy fewer: mirrorctl fail %s %s"
                         .formatted(array.name(), ShellWord.of(disk.name()))))
         .toList();
   }

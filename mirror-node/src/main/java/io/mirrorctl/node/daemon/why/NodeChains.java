@@ -118,7 +118,8 @@ record NodeChains(WaitSources seen) {
                 .by(peer.name())
                 .atLeast(peer.silentMillis())
                 .advising(
-                    "if you know that %s writes no more, mirrorctl eject %s --fenced says so in place of the fence command"
+                    ("to continue without the fence command, power %s off first, because it corrupts"
+                            + " data if it can still write, and then run mirrorctl eject %s --fenced")
                         .formatted(peer.name(), peer.name())));
   }
 

@@ -112,9 +112,10 @@ final class WaitChains {
       case HALTED -> timed.because(node.trouble());
       case PATH_LOST ->
           timed.advising(
-              "the node keeps retrying its disks, and other nodes may have it in use;"
-                  + " run mirrorctl assemble to retry immediately, with --run if a disk is"
-                  + " permanently lost");
+              "restore the path to its disks, or use another node that serves the array. This"
+                  + " node retries automatically, and mirrorctl assemble retries immediately. Adding"
+                  + " --run starts the array without an unreachable disk, and data that only that"
+                  + " disk holds is lost");
       case NEVER_IN_USE ->
           timed.advising(
               "the node keeps retrying; run mirrorctl assemble --scan to retry immediately");

@@ -110,7 +110,7 @@ class SharedAttachLockTest {
   @Test
   void whoReturnsToAnArrayThatKnowsNobodyIsRefused() throws Exception {
     assertThat(take(a, H1, true, GiveUp.AFTER, () -> {}))
-        .hasValueSatisfying(why -> assertThat(why).contains("made anew"));
+        .hasValueSatisfying(why -> assertThat(why).contains("was recreated", "will be lost"));
 
     assertThat(take(b, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
   }
