@@ -160,6 +160,14 @@ final class CardKeeper {
             .filter(card -> !card.isUnmapped() && !(card.stale() && predatesLabels))
             .map(LunCard::record);
     if (onDisks.isPresent() && found.number() > last) {
+      if (found.card().orElseThrow().stale()
+          && !onDisks.get().reservations().equals(own.reservations())) {
+        LOG.log(
+            Level.ERROR,
+            "{0} is not served, because both its LUN label and the state of this node may have outdated reservations; stop the hosts that rely on reservations, then unmap the LUN and map it again, which clears them",
+            lun.array());
+        return false;
+      }
       if (!onDisks.get().equals(own)) {
         LOG.log(
             Level.WARNING,

@@ -37,7 +37,14 @@ final class LunOrigin {
     this.label = found.card();
     this.seen =
         found.number() <= lastLabelNumber()
-            && lastMapping().filter(last -> last.owner().equals(owner)).isPresent();
+            && lastMapping().filter(last -> last.owner().equals(owner)).isPresent()
+            && !isInterruptedMap();
+  }
+
+  /** An unmap removes the LUN's record, whereas a crash during a map leaves it behind. */
+  private boolean isInterruptedMap() throws IOException {
+    return label.filter(card -> !card.isUnmapped()).isPresent()
+        && source.store().lun(array).load().isPresent();
   }
 
   /**

@@ -257,4 +257,44 @@ class CardKeeperTest extends OneNode {
       assertThat(reserved(targets)).isEqualTo(Reservations.NONE);
     }
   }
+
+  @Test
+  void aMapThatACrashInterruptedKeepsTheReservationsWhenItIsRepeated() throws Exception {
+    Path state = directory.resolve("targets");
+    Path old = directory.resolve("old");
+    LunRecord before;
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      copyState(state, old);
+      targets.operations().change(map());
+      before = reserve(targets);
+    }
+    copyState(old, state); // The record and the label exist, but the target lacks the LUN.
+    try (NodeTargets targets = open()) {
+      targets.operations().change(known(true, false));
+      assertThat(reserved(targets)).isEqualTo(before.reservations());
+    }
+  }
+
+  @Test
+  void aStaleLabelDoesNotReplaceAnOlderRecord() throws Exception {
+    Path state = directory.resolve("targets");
+    Path old = directory.resolve("old");
+    try (NodeTargets targets = open()) {
+      targets.operations().change(new TargetChange.Create(DISKS));
+      targets.operations().change(map());
+      copyState(state, old);
+      var _ = reserve(targets);
+    }
+    copyState(old, state);
+    arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
+
+    try (NodeTargets targets = open()) {
+
+      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isFalse();
+      targets.operations().change(new TargetChange.Unmap(DISKS, 0));
+      targets.operations().change(map());
+      assertThat(targets.known().unit(ARRAY).orElseThrow().isReady()).isTrue();
+    }
+  }
 }
