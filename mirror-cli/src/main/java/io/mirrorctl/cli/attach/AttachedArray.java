@@ -290,7 +290,9 @@ record AttachedArray(
       if (env.millis() > until) {
         throw new CommandException(
             ExitCode.PROTECTED,
-            "%s: its requests wait for a node (%s), and what was not written would be lost; start a node, or the array on one (mirrorctl assemble %s DISK...), or detach it with --force"
+            ("%s: its requests wait for a node (%s); start a node, or assemble the array on"
+                    + " one (mirrorctl assemble %s DISK...). If you detach it with --force instead,"
+                    + " all data that has not been written is lost")
                 .formatted(name, why.get(), name));
       }
       env.sleep(LOOK_AGAIN);

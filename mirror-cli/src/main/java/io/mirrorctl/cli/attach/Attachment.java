@@ -425,7 +425,9 @@ final class Attachment implements Closeable {
     String why;
     if (found.status() == NOTHING_FOUND) {
       why =
-          "there is no file system on it; attach it without --at, make one with mkfs.ext4, and mount that";
+          "there is no file system on it that Linux recognizes; attach it without --at,"
+              + " and check for partitions or a damaged file system. If the array is new, format"
+              + " it with mkfs.ext4, which destroys any existing data";
     } else if (found.status() != 0) {
       why =
           "blkid cannot tell what is on it (%s); attach it without --at, and look"

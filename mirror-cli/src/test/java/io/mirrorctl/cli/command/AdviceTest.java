@@ -2,8 +2,14 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
@@ -67,7 +73,10 @@ class AdviceTest {
     done("fail", "m", disks.get(1));
     done("remove", "m", disks.get(1));
 
-    follow(refused("add", "m", small), "");
+    String message = refused("add", "m", small);
+
+    assertThat(message).containsSubsequence("larger disk", "file system", "is lost", "--force");
+    follow(message, "");
 
     done("add", "m", small, "--wait");
   }
@@ -149,6 +158,52 @@ class AdviceTest {
     assertThat(added.out()).contains(spare + " is a spare");
     follow(added.out(), "");
     done("wait", "m", "--for", "in-sync");
+    assertThat(done("status").out()).contains("[3/3] [UUU]");
+  }
+
+  @Test
+  void bothSidesOfASplitBrainCanBeReadBeforeOneIsDiscarded() throws IOException {
+    List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
+    for (int side = 0; side < 2; side++) {
+      done("assemble", "m", disks.get(side), "--run", "--force");
+      try (NbdDevice client = connect(NbdClientConfig.DEFAULT)) {
+        client.write(0, ByteBuffer.allocate(4096).putInt(0, side + 1), WriteOption.NONE);
+      }
+      done("stop", "m");
+    }
+
+    assertThat(rig.run("assemble", "m", disks.get(0), disks.get(1)).err())
+        .containsSubsequence("--readonly --run", "zero-superblock", "are lost");
+
+    for (int side = 0; side < 2; side++) {
+      byte[] before = Files.readAllBytes(disks.get(side));
+      done("assemble", "m", disks.get(side), "--readonly", "--run");
+      try (NbdDevice client = connect(NbdClientConfig.DEFAULT.withReadOnly(true))) {
+        ByteBuffer block = ByteBuffer.allocate(4096);
+        client.read(0, block);
+        assertThat(block.getInt(0)).isEqualTo(side + 1);
+      }
+      done("stop", "m");
+      assertThat(Files.readAllBytes(disks.get(side))).isEqualTo(before);
+    }
+  }
+
+  private NbdDevice connect(NbdClientConfig config) throws IOException {
+    return NbdDevice.connect(NbdUri.parse(rig.uri("m")), config, Env.system());
+  }
+
+  @Test
+  void aFormerMemberWithoutAVacantRoleReturnsAfterTheArrayGrows() throws IOException {
+    Path former = rig.mirror().get(1);
+    done("fail", "m", former);
+    done("remove", "m", former);
+    done("add", "m", rig.file("new", NodeRig.DISK_BYTES), "--wait");
+
+    assertThat(refused("re-add", "m", former))
+        .containsSubsequence("grow --members", "zero-superblock", "are lost");
+
+    done("grow", "m", "--members", 3);
+    done("re-add", "m", former, "--wait");
     assertThat(done("status").out()).contains("[3/3] [UUU]");
   }
 

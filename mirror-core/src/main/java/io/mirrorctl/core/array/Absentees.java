@@ -59,20 +59,24 @@ record Absentees(List<Placed> placed, Superblock freshest, ImmutableSortedSet<In
     if (doubtful.isPresent()
         && !(options.run() && (options.force() || options.readOnly()))) { // a look harms nothing
       throw ArrayException.refused(
-          ("%s was being replaced by another disk (%s), which is not available and may"
-                  + " have taken over its role and received newer data; start the array with that"
-                  + " disk%s")
+          "%s was being replaced by another disk (%s), which is unavailable and may now hold newer data; start the array with that disk%s"
               .formatted(
                   doubtful.get().candidate().disk(),
                   described(),
-                  options.run() ? ", or with --run --force if it is lost permanently" : ""));
+                  options.run()
+                      ? ". If that disk is permanently lost, use --run --force; writes that reached"
+                          + " only that disk are then lost"
+                      : ""));
     }
     if (options.run()) {
       return List.of(Notices.WITHOUT + described());
     }
     throw ArrayException.refused(
         replaced.isEmpty()
-            ? "%d of %d members are missing or stale (%s); --run starts the array without them, if no other node has it in use, and what only they hold is lost when they come back%s"
+            ? ("%d of %d members are missing or stale (%s); reconnect any missing disks and"
+                    + " try again. Otherwise, if no other node is using the array, --run starts the"
+                    + " array without them, and data that only they hold is lost when they are"
+                    + " re-added%s")
                 .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
             : "%s; start the array with the replacement disk, which is currently missing"
                 .formatted(String.join("; ", replaced)));

@@ -318,7 +318,8 @@ public final class ArrayCreation {
     Optional<String> foreign = ForeignData.find(disk);
     if (foreign.isPresent() && !force) {
       throw ArrayException.refused(
-          "%s holds %s; --force overwrites it".formatted(disk.name(), foreign.get()));
+          "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
+              .formatted(disk.name(), foreign.get()));
     }
   }
 

@@ -106,8 +106,10 @@ final class Assembly {
         && !options.force()
         && !options.readOnly()) {
       throw ArrayException.refused(
-          "the array is clustered and other nodes may be using it; --force takes it for this node"
-              + " alone, which destroys data if another node writes to it meanwhile");
+          "the array is clustered and other nodes may be using it; assemble it on a node"
+              + " of its cluster, or use --readonly. Otherwise, stop it on all other nodes"
+              + " first: --force takes it for this node alone, which destroys data if another"
+              + " node writes to it");
     }
     checkSupported(plan, kind, options.readOnly());
     BitmapHeader header = kind == BitmapKind.NONE ? null : headerOnDisk(plan);

@@ -251,7 +251,9 @@ public final class Checksums {
       long room = leg.isFaulty() ? area.end() : leg.member().measure() * SectorRange.SECTOR_BYTES;
       if (room < area.end()) {
         throw ArrayException.failed(
-            "checksums need %dK after the array's data on each disk, and %s has %dK; take larger disks, or make the file system smaller and then the array: mirrorctl grow %s --size %dK --force"
+            ("checksums need %dK after the array's data on each disk, and %s has %dK; use"
+                    + " larger disks. Alternatively, shrink the file system first, because data beyond"
+                    + " the new size is lost, and then run mirrorctl grow %s --size %dK --force")
                 .formatted(
                     (area.end() - area.arrayBytes()) >> 10,
                     leg.member(),

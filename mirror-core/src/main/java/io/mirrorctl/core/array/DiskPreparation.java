@@ -50,7 +50,11 @@ final class DiskPreparation {
     Optional<String> foreign = ForeignData.find(device);
     if (foreign.isPresent() && !force && !isAnnouncement(device)) {
       throw ArrayException.refused(
-          device.name() + " holds " + foreign.get() + "; --force overwrites it");
+          device.name()
+              + " holds "
+              + foreign.get()
+              + "; use an empty disk, or back this one up first; --force overwrites it, and its"
+              + " contents are lost");
     }
   }
 
@@ -126,7 +130,9 @@ final class DiskPreparation {
     long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
     if (room < size && room > size / 2) {
       throw ArrayException.failed(
-          "%s; take a larger disk, or, after the file system on the array was made smaller, make the array smaller by mirrorctl grow %s --size %dM --force"
+          ("%s; use a larger disk. Alternatively, shrink the file system first, because"
+                  + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
+                  + " --force")
               .formatted(
                   tooSmall(device, size, dataOffset, room),
                   parts.name(),
@@ -142,7 +148,10 @@ final class DiskPreparation {
     if (sector > parts.unit().bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
-          "%s has sectors of %d bytes, and the array ends inside one; after the file system on it was made smaller, end it with a whole one by mirrorctl grow %s --size %dK --force, stop it and assemble it again"
+          ("%s has sectors of %d bytes, and the array ends inside one; use a disk with"
+                  + " smaller sectors. Alternatively, shrink the file system first, because data"
+                  + " beyond the new size is lost, and then run mirrorctl grow %s --size %dK"
+                  + " --force, stop the array and assemble it again")
               .formatted(
                   device.name(),
                   sector,
@@ -172,7 +181,10 @@ final class DiskPreparation {
               - leg.member().superblock().dataOffset();
       if (!leg.isFaulty() && room < Math.ceilDiv(size, step) * step) {
         throw ArrayException.failed(
-            "%s has sectors of %d bytes, and the array ends inside one, as %s does; take a disk with sectors of %d, or, after the file system on the array was made smaller, make the array smaller by mirrorctl grow %s --size %dK --force"
+            ("%s has sectors of %d bytes, and the array ends inside one, as %s does; use a"
+                    + " disk with sectors of %d bytes. Alternatively, shrink the file system first,"
+                    + " because data beyond the new size is lost, and then run mirrorctl grow %s"
+                    + " --size %dK --force")
                 .formatted(
                     device.name(),
                     sector,
@@ -278,7 +290,9 @@ final class DiskPreparation {
     if (area.end() > own.dataOffset() || (overLog && !found.badBlocks().isEmpty())) {
       throw ArrayException.failed(
           found.disk()
-              + " has no place for the array's write-intent bitmap; zero-superblock it and add it");
+              + " has no room for the array's write-intent bitmap; add an empty disk instead,"
+              + " or run zero-superblock on this disk and add it, in which case its old contents"
+              + " are lost");
     }
     found.superblock(overLog ? own.toBuilder().bblogSize(0).bblogOffset(0).build() : own);
   }

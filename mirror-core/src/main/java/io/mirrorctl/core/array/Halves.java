@@ -32,9 +32,11 @@ final class Halves {
               && (!connected.contains(place.candidate()) || wentOnInstead(own, freshest));
       if (wentOnAlone) {
         throw ArrayException.refused(
-            ("%s (events %d) and %s (events %d) each went on without the other, so both may hold"
-                    + " newer data and cannot be merged; decide whose data counts, assemble that"
-                    + " side alone with --run, zero-superblock the other and add it")
+            ("%s (events %d) and %s (events %d) each went on without the other, so both may"
+                    + " hold newer data and cannot be merged; first assemble each side alone with"
+                    + " --readonly --run and copy what you need. Then assemble the side to keep with"
+                    + " --run, run zero-superblock on the other and add it; changes that only the"
+                    + " other side holds are lost")
                 .formatted(place.candidate().disk(), own.events(), current, freshest.events()));
       }
       boolean sameEventsOtherRoles =
@@ -44,8 +46,10 @@ final class Halves {
               && !sameRoles(own.settled(), freshest.settled());
       if (sameEventsOtherRoles) {
         throw ArrayException.refused(
-            ("%s has the same events (%d) as the other members but other roles: its superblock was"
-                    + " not written by the array as the others know it; assemble one side with --run")
+            ("%s has the same events (%d) as the other members but other roles, so their"
+                    + " histories have diverged; first assemble each side alone with --readonly --run"
+                    + " and copy what you need. Then assemble one side with --run; changes that only"
+                    + " the other side holds are lost when it is added again")
                 .formatted(place.candidate().disk(), own.events()));
       }
     }

@@ -160,7 +160,10 @@ public final class ReservedDisk implements FencingDevice {
     if (!others.isEmpty()) {
       throw new DeviceException(
           IoFailure.BUSY,
-          "%s: hosts of another cluster are registered with the disk, with key %s; when none of them uses it any more, remove the keys by sg_persist"
+          ("%s: hosts of another cluster are registered with the disk, with key %s; use"
+                  + " another disk, or stop those hosts first and then remove the keys with"
+                  + " sg_persist. Removing the keys disables their fencing, and two clusters that"
+                  + " write to one disk destroy its data")
               .formatted(name, others));
     }
   }

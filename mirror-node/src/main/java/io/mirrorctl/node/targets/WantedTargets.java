@@ -156,7 +156,10 @@ public final class WantedTargets {
       var _ = operations.change(new TargetChange.Create(one.name(), one.mode()));
     } else if (!made.get().mode().equals(one.mode())) {
       throw TargetOperations.refused(
-          "target %s was made %s, and the configuration wants it %s; a target keeps its mode, so correct the file, or delete the target, which is made anew then"
+          ("target %s was made %s, and the configuration wants it %s; a target keeps its"
+                  + " mode, so correct the file. If you delete the target instead, it is recreated"
+                  + " from the file, and LUN mappings and access rules that are not in the file are"
+                  + " lost")
               .formatted(one.name(), inWords(made.get().mode()), inWords(one.mode())));
     }
   }

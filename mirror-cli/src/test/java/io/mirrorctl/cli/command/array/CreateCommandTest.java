@@ -187,7 +187,7 @@ class CreateCommandTest {
     assertThat(run.code()).isEqualTo(4);
     assertThat(run.err())
         .startsWith("mirrorctl: " + first + " holds a member of md array ")
-        .endsWith("; --force overwrites it\n")
+        .containsSubsequence("use an empty disk", "--force overwrites it", "contents are lost")
         .hasLineCount(1);
     assertThat(MemberImages.read(first, 0, 65536)).isEqualTo(before);
     assertThat(MemberImages.read(second, 0, 65536)).isEqualTo(new byte[65536]);

@@ -145,7 +145,9 @@ public final class DiskServer implements Closeable {
     Optional<String> foreign = ForeignData.findBesideArrays(disk);
     if (foreign.isPresent()) {
       throw ArrayException.refused(
-          "%s holds %s, and nodes would take it for a raw disk; --force serves it all the same"
+          ("%s holds %s, and nodes would treat it as a raw disk; serve an empty disk, or"
+                  + " back this one up first: --force serves it anyway, and its contents are lost"
+                  + " when a client writes to it")
               .formatted(disk.name(), foreign.get()));
     }
   }
