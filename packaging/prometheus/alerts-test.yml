@@ -63,8 +63,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol}
             exp_annotations:
-              summary: vol has fewer copies than it should
-              description: mirrorctl detail vol shows its disks; mirrorctl add vol DISK puts another one in.
+              summary: vol is degraded
+              description: mirrorctl detail vol shows the members. Use mirrorctl re-add vol DISK if the failed disk works again, or mirrorctl add vol DISK for a new disk.
 
   - name: an array fails, another one is gone with its disks, and clients of a third hang
     interval: 15s
@@ -78,21 +78,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", array: vol, state: failed}
             exp_annotations:
-              summary: "vol has failed: none of its disks holds all data"
+              summary: "vol has failed: no member is in sync"
       - eval_time: 3m
         alertname: MirrorArrayNotInUse
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", array: web, state: path-lost}
             exp_annotations:
-              summary: "web is not in use on a:9809: path-lost"
-              description: mirrorctl why web says what it waits for.
+              summary: "web is not running on a:9809: path-lost"
+              description: mirrorctl why web shows what the array is waiting for.
       - eval_time: 1m
         alertname: MirrorRequestsHang
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", array: log}
             exp_annotations:
-              summary: Clients of log on a:9809 get no answer
-              description: mirrorctl why log says what they wait for.
+              summary: Requests to log on a:9809 are stalled
+              description: mirrorctl why log shows what is blocking the requests.
 
   - name: a node dies, which both others tell, and is given up later
     interval: 15s
@@ -106,15 +106,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, node: n3}
             exp_annotations:
-              summary: Node n3 of cluster c died and is not back
-              description: "If it is gone for good: mirrorctl eject n3"
+              summary: Node n3 of cluster c died and has not rejoined
+              description: "Restart the node. If it will not return, run mirrorctl eject n3"
       - {eval_time: 8m, alertname: MirrorNodeDown}
       - eval_time: 3m
         alertname: MirrorNodeSilent
         exp_alerts:
           - exp_labels: {severity: warning, job: mirrorctl, instance: "c:9809"}
             exp_annotations:
-              summary: c:9809 does not answer Prometheus
+              summary: c:9809 cannot be scraped by Prometheus
 
   - name: two heads listen at every address, and get their own one after the other
     interval: 15s
@@ -128,8 +128,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
-              summary: iSCSI hosts of cluster c may find only one path
-              description: mirrorctl ha status names the nodes that need an address of their own in --iscsi.
+              summary: iSCSI initiators of cluster c may discover only one path
+              description: mirrorctl ha status lists the nodes that need their own address in --iscsi.
       - {eval_time: 5m, alertname: MirrorOnePath}
 
   - name: ZooKeeper is away, and then the node is out of its cluster
@@ -143,14 +143,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", cluster: c}
             exp_annotations:
-              summary: ZooKeeper does not answer a:9809, so requests to its shared arrays wait
+              summary: a:9809 cannot renew its lease in ZooKeeper, so requests to its clustered arrays are paused
       - {eval_time: 4m, alertname: MirrorLeaseOver}
       - eval_time: 4m
         alertname: MirrorNodeOutOfCluster
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", cluster: c}
             exp_annotations:
-              summary: a:9809 is out of cluster c, and cannot use the shared arrays
+              summary: a:9809 is not a member of cluster c and cannot use the clustered arrays
 
   - name: a disk gets slow and cannot read all
     interval: 15s
@@ -165,14 +165,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol, disk: /a}
             exp_annotations:
-              summary: /a of vol takes 1.9s for one request in a hundred
+              summary: /a of vol has a 99th percentile latency of 1.9s
       - eval_time: 20m
         alertname: MirrorDiskReadErrors
         exp_alerts:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol, disk: /a}
             exp_annotations:
-              summary: /a of vol cannot read some sectors
-              description: "They were rewritten from another disk. If there are more and more: mirrorctl replace vol /a --with DISK"
+              summary: /a of vol has read errors
+              description: "The sectors were repaired from another disk. If the errors continue, run mirrorctl replace vol /a --with DISK"
 
   - name: one disk holds wrong data, and later all do
     interval: 1m
@@ -186,8 +186,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol, disk: /a}
             exp_annotations:
-              summary: /a of vol held wrong data
-              description: "Another disk had the right data. If it happens again: mirrorctl replace vol /a --with DISK"
+              summary: /a of vol returned corrupt data
+              description: "Another disk had a correct copy. If this happens again, run mirrorctl replace vol /a --with DISK"
       - {eval_time: 79m, alertname: MirrorDataDamaged}
       - {eval_time: 81m, alertname: MirrorDiskWrongData}
       - eval_time: 81m
@@ -195,8 +195,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: "a:9809", array: vol}
             exp_annotations:
-              summary: Data of vol match their checksums on no disk
-              description: mirrorctl check vol shows where. Restore the files there from a backup.
+              summary: vol has blocks that fail their checksums on every disk
+              description: mirrorctl check vol lists the damaged sectors. Restore the affected files from a backup.
 
   - name: somebody has forgotten a paused recovery
     interval: 1m
@@ -210,4 +210,4 @@ tests:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol, action: recovery}
             exp_annotations:
               summary: The recovery of vol is paused
-              description: mirrorctl sync vol --resume
+              description: To resume it, run mirrorctl sync vol --resume

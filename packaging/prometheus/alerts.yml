@@ -1,4 +1,4 @@
-# Alarms for mirrorctl, for rule_files in prometheus.yml. The job that scrapes the nodes is to be called mirrorctl.
+# Alerting rules for mirrorctl. List this file under rule_files in prometheus.yml, and name the scrape job mirrorctl.
 groups:
   - name: mirrorctl
     rules:
@@ -6,7 +6,7 @@ groups:
         expr: mirrorctl_array_state{state="failed"} == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.array }} has failed: none of its disks holds all data"
+          summary: "{{ $labels.array }} has failed: no member is in sync"
 
       - alert: MirrorMemberAtRisk
         expr: mirrorctl_array_members_at_risk > 0
@@ -20,82 +20,82 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.array }} is not in use on {{ $labels.instance }}: {{ $labels.state }}"
-          description: "mirrorctl why {{ $labels.array }} says what it waits for."
+          summary: "{{ $labels.array }} is not running on {{ $labels.instance }}: {{ $labels.state }}"
+          description: "mirrorctl why {{ $labels.array }} shows what the array is waiting for."
 
       - alert: MirrorRequestsHang
         expr: mirrorctl_array_oldest_request_seconds > 10
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Clients of {{ $labels.array }} on {{ $labels.instance }} get no answer"
-          description: "mirrorctl why {{ $labels.array }} says what they wait for."
+          summary: "Requests to {{ $labels.array }} on {{ $labels.instance }} are stalled"
+          description: "mirrorctl why {{ $labels.array }} shows what is blocking the requests."
 
       - alert: MirrorNodeOutOfCluster
         expr: mirrorctl_cluster_joined == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is out of cluster {{ $labels.cluster }}, and cannot use the shared arrays"
+          summary: "{{ $labels.instance }} is not a member of cluster {{ $labels.cluster }} and cannot use the clustered arrays"
 
       - alert: MirrorLeaseOver
         expr: mirrorctl_cluster_lease_remaining_seconds == 0 and mirrorctl_cluster_joined == 1
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "ZooKeeper does not answer {{ $labels.instance }}, so requests to its shared arrays wait"
+          summary: "{{ $labels.instance }} cannot renew its lease in ZooKeeper, so requests to its clustered arrays are paused"
 
       - alert: MirrorDataDamaged
         expr: increase(mirrorctl_array_unresolved_blocks_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Data of {{ $labels.array }} match their checksums on no disk"
-          description: "mirrorctl check {{ $labels.array }} shows where. Restore the files there from a backup."
+          summary: "{{ $labels.array }} has blocks that fail their checksums on every disk"
+          description: "mirrorctl check {{ $labels.array }} lists the damaged sectors. Restore the affected files from a backup."
 
       - alert: MirrorNodeSilent
         expr: up{job="mirrorctl"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer Prometheus"
+          summary: "{{ $labels.instance }} cannot be scraped by Prometheus"
 
       - alert: MirrorNodeDown
         expr: min by (cluster, node) (mirrorctl_cluster_node_up) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} died and is not back"
-          description: "If it is gone for good: mirrorctl eject {{ $labels.node }}"
+          summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} died and has not rejoined"
+          description: "Restart the node. If it will not return, run mirrorctl eject {{ $labels.node }}"
 
       - alert: MirrorOnePath
         expr: max by (cluster) (mirrorctl_cluster_heads_without_address) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "iSCSI hosts of cluster {{ $labels.cluster }} may find only one path"
-          description: "mirrorctl ha status names the nodes that need an address of their own in --iscsi."
+          summary: "iSCSI initiators of cluster {{ $labels.cluster }} may discover only one path"
+          description: "mirrorctl ha status lists the nodes that need their own address in --iscsi."
 
       - alert: MirrorArrayDegraded
         expr: mirrorctl_array_degraded == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.array }} has fewer copies than it should"
-          description: "mirrorctl detail {{ $labels.array }} shows its disks; mirrorctl add {{ $labels.array }} DISK puts another one in."
+          summary: "{{ $labels.array }} is degraded"
+          description: "mirrorctl detail {{ $labels.array }} shows the members. Use mirrorctl re-add {{ $labels.array }} DISK if the failed disk works again, or mirrorctl add {{ $labels.array }} DISK for a new disk."
 
       - alert: MirrorDiskReadErrors
         expr: increase(mirrorctl_disk_read_errors_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.disk }} of {{ $labels.array }} cannot read some sectors"
-          description: "They were rewritten from another disk. If there are more and more: mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
+          summary: "{{ $labels.disk }} of {{ $labels.array }} has read errors"
+          description: "The sectors were repaired from another disk. If the errors continue, run mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
 
       - alert: MirrorDiskWrongData
         expr: increase(mirrorctl_disk_wrong_blocks_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.disk }} of {{ $labels.array }} held wrong data"
-          description: "Another disk had the right data. If it happens again: mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
+          summary: "{{ $labels.disk }} of {{ $labels.array }} returned corrupt data"
+          description: "Another disk had a correct copy. If this happens again, run mirrorctl replace {{ $labels.array }} {{ $labels.disk }} --with DISK"
 
       - alert: MirrorDiskSlow
         expr: |
@@ -104,7 +104,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.disk }} of {{ $labels.array }} takes {{ $value | humanizeDuration }} for one request in a hundred"
+          summary: "{{ $labels.disk }} of {{ $labels.array }} has a 99th percentile latency of {{ $value | humanizeDuration }}"
 
       - alert: MirrorCopyPaused
         expr: mirrorctl_array_sync_paused{action!="checksums"} == 1
@@ -112,4 +112,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.action }} of {{ $labels.array }} is paused"
-          description: "mirrorctl sync {{ $labels.array }} --resume"
+          description: "To resume it, run mirrorctl sync {{ $labels.array }} --resume"

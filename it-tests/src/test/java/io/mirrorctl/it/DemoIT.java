@@ -71,7 +71,7 @@ class DemoIT {
             "n2 returns the same data as before the resync",
             "finishes writing through n2",
             "byte by byte. Their data is identical")
-        .containsPattern("All of it held\\. It took [0-9.]+ s\\. Now try it yourself\\.");
+        .containsPattern("All checks passed\\. The demo took [0-9.]+ s\\. Now try it yourself\\.");
     assertThat(run.err()).containsPattern("resync: [0-9]+ %");
     assertThat(scratch).isEmptyDirectory();
     assertThat(usersState()).doesNotExist();

@@ -94,7 +94,7 @@ class ManualIT {
             .directory(Path.of("..").toAbsolutePath().normalize())
             .run();
 
-    assertThat(demo.out()).contains("All of it held.");
+    assertThat(demo.out()).contains("All checks passed.");
   }
 
   @Test

@@ -29,8 +29,8 @@ class PageIT {
 
         nodes.node(1).kill();
 
-        browser.await("Node n2 is gone");
-        assertThat(browser.value("document.title")).isEqualTo("Node n2 is gone – n1");
+        browser.await("Node n2 is lost");
+        assertThat(browser.value("document.title")).isEqualTo("Node n2 is lost – n1");
         nodes.node(1).restart();
         browser.await("All is well with 1 array and 2 nodes");
 

@@ -222,7 +222,7 @@ final class DemoScenes {
         "The demo stops %s and compares the disks byte by byte. Their data is"
             + " identical, and their bitmaps are clean.",
         second().name());
-    tell(console, "All of it held. It took %s.".formatted(seconds(env.millis() - began)));
+    tell(console, "All checks passed. The demo took %s.".formatted(seconds(env.millis() - began)));
   }
 
   static String seconds(long millis) {

@@ -387,7 +387,7 @@ class NodeCommandsTest {
     done("sync", "m", "--cancel", "--resume");
 
     assertThat(check.get().code()).isEqualTo(1);
-    assertThat(check.get().out()).contains("broken off");
+    assertThat(check.get().out()).contains("check of m interrupted");
     assertThat(done("check", "m").out()).contains("no differences");
   }
 

@@ -74,7 +74,7 @@ final class ArrayReport {
     if (on.unresolvedBlocks() > 0) {
       report.text(
           "Unresolved",
-          "%s a block matched on no disk; mirrorctl check %s shows what is left"
+          "a block with no correct copy was found %s; mirrorctl check %s lists the remaining damage"
               .formatted(
                   on.unresolvedBlocks() == 1 ? "once" : on.unresolvedBlocks() + " times",
                   array.name()));

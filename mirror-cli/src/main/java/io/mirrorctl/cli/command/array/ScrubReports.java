@@ -48,7 +48,7 @@ final class ScrubReports {
                     .formatted(
                         result.action(),
                         array,
-                        result.complete() ? "done" : "broken off",
+                        result.complete() ? "done" : "interrupted",
                         ByteSize.text(result.checkedBytes()),
                         differences(result),
                         checksumErrors(result)));

@@ -24,11 +24,11 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 
-@Command(name = "status", description = "Show all arrays of the node, a line each.")
+@Command(name = "status", description = "Show a one-line summary of each array on the node.")
 public final class StatusCommand extends NodeSubcommand {
   private static final CountDownLatch NEVER = new CountDownLatch(1);
 
-  @Option(names = "--watch", description = "Show them again every second until interrupted.")
+  @Option(names = "--watch", description = "Refresh the output every second until interrupted.")
   private boolean watch;
 
   @Mixin private TestOption test;
@@ -36,7 +36,7 @@ public final class StatusCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (watch && test.isGiven()) {
-      throw usage("--test looks once, and --watch does not end; leave one out");
+      throw usage("--test and --watch cannot be combined");
     }
     return test.run(this::show, console);
   }

@@ -26,7 +26,7 @@ public final class NodeProgress {
   /** How fast it goes, and how long it will. */
   public static String speed(SyncState sync) {
     if (sync.node().isPresent()) {
-      return "mirrorctl status there says how far it is";
+      return "run mirrorctl status on that node to see the progress";
     }
     if (sync.paused()) {
       return "paused";

@@ -15,7 +15,8 @@ public final class TestOption {
   @Option(
       names = "--test",
       description =
-          "End with 1 only if something is wrong, and with 3 or 5 if that could not be found out.")
+          "Exit with status 1 only if a problem is found, and with status 3 or 5 if the"
+              + " state cannot be determined.")
   private boolean given;
 
   /** The work of a command. */

@@ -124,7 +124,7 @@ final class SuperblockReport {
     if (!s.isSettled()) {
       report.text(
           "Leaving",
-          "device %s, as soon as all nodes go by that"
+          "device %s, once all nodes have acknowledged the change"
               .formatted(
                   IntStream.range(0, s.devRoles().length())
                       .filter(s::isLeaving)
@@ -287,7 +287,7 @@ final class SuperblockReport {
 
   private static String size(long sectors) {
     return sectors < 0 || sectors > Long.MAX_VALUE / SectorRange.SECTOR_BYTES
-        ? "beyond all sizes"
+        ? "out of range"
         : ByteSize.text(sectors * SectorRange.SECTOR_BYTES);
   }
 }

@@ -68,8 +68,8 @@ final class Problems {
                     .since(now - out.millis())
                     .advising(
                         out.returns()
-                            ? "It tries to come back. Use another node until then."
-                            : "Start it again to have it back.")));
+                            ? "The node is trying to rejoin. Use another node in the meantime."
+                            : "Restart the node to rejoin the cluster.")));
     boolean silent = look.lease().filter(ClusterLook.LeaseLook::zookeeperSilent).isPresent();
     if (silent) {
       boolean held = look.lease().filter(lease -> lease.leftMillis() > 0).isEmpty();
@@ -81,9 +81,9 @@ final class Problems {
                           look.zookeeper(),
                           held
                               ? ", so all requests to shared arrays wait"
-                              : "; shared arrays go on for some seconds"))
+                              : "; shared arrays keep running until the lease expires"))
               .since(now - look.lease().orElseThrow().sinceRenewalMillis())
-              .advising("See whether it runs, and whether this host reaches it."));
+              .advising("Check that ZooKeeper is running and reachable from this host."));
     }
   }
 
@@ -91,28 +91,26 @@ final class Problems {
     ArrayDetail array = shown.detail();
     if (shown.waitingMillis() >= LONG_MILLIS) {
       found.add(
-          Concern.of(Level.CRITICAL, "Clients of %s get no answer".formatted(array.name()))
+          Concern.of(Level.CRITICAL, "Requests to %s are stalled".formatted(array.name()))
               .since(now - shown.waitingMillis()));
     }
     array.notices().stream().filter(MemberRisks::isRisk).forEach(risk -> add(Level.CRITICAL, risk));
     long whole = array.members().stream().filter(disk -> disk.state().equals("in-sync")).count();
     if (whole == 0) {
-      add(
-          Level.CRITICAL,
-          "%s has failed: none of its disks holds all data".formatted(array.name()));
+      add(Level.CRITICAL, "%s has failed: no member is in sync".formatted(array.name()));
     } else if (whole < array.raidDisks()) {
       found.add(degraded(array, whole));
     } else if (array.state().equals("recovering")) {
       add(Level.INFO, "A disk of %s is being replaced".formatted(array.name()));
     } else if (array.state().equals("resyncing")) {
-      add(Level.INFO, "The disks of %s are being made equal again".formatted(array.name()));
+      add(Level.INFO, "The disks of %s are being resynced".formatted(array.name()));
     }
     if (array
         .sync()
         .filter(sync -> sync.paused() && !ArrayReports.makesChecksums(sync))
         .isPresent()) {
       found.add(
-          Concern.of(Level.WARNING, "Copying in %s is paused".formatted(array.name()))
+          Concern.of(Level.WARNING, "Syncing of %s is paused".formatted(array.name()))
               .advising("mirrorctl sync %s --resume".formatted(array.name())));
     }
   }
@@ -126,7 +124,7 @@ final class Problems {
     String filled =
         array.members().stream()
             .filter(disk -> disk.state().equals("recovering"))
-            .map(disk -> disk.path() + " is being filled")
+            .map(disk -> disk.path() + " is being rebuilt")
             .collect(Collectors.joining(", "));
     String why = failed.isEmpty() || filled.isEmpty() ? failed + filled : failed + "; " + filled;
     Concern concern =
@@ -136,7 +134,9 @@ final class Problems {
                 .formatted(
                     array.name(), whole, array.raidDisks(), why.isEmpty() ? "" : ": " + why));
     return filled.isEmpty()
-        ? concern.advising("Put another disk in: mirrorctl add %s DISK".formatted(array.name()))
+        ? concern.advising(
+            "If the disk works again, run mirrorctl re-add %1$s DISK. Otherwise, add a new disk: mirrorctl add %1$s DISK"
+                .formatted(array.name()))
         : concern;
   }
 
@@ -144,9 +144,10 @@ final class Problems {
     Concern concern =
         switch (node.state()) {
           case "lost" ->
-              Concern.of(Level.WARNING, "Node %s is gone".formatted(node.name()))
+              Concern.of(Level.WARNING, "Node %s is lost".formatted(node.name()))
                   .advising(
-                      "Start it again. If it is gone for good: mirrorctl eject " + node.name());
+                      "Restart the node. If it will not return, run mirrorctl eject "
+                          + node.name());
           case "silent" ->
               Concern.of(
                   Level.WARNING,

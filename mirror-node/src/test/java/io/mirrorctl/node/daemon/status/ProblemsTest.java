@@ -61,15 +61,17 @@ class ProblemsTest {
     assertThat(of(array("degraded", 7000, "in-sync", "faulty"), node("lost")))
         .extracting(Concern::text)
         .containsExactly(
-            "Clients of vol get no answer", "vol has 1 of 2 copies: /1 failed", "Node n2 is gone");
+            "Requests to vol are stalled", "vol has 1 of 2 copies: /1 failed", "Node n2 is lost");
   }
 
   @Test
   void whoIsWokenReadsWhatToDoUnlessItMendsItself() {
     assertThat(of(array("degraded", 0, "in-sync", "faulty")).getFirst().advice())
-        .contains("Put another disk in: mirrorctl add vol DISK");
+        .contains(
+            "If the disk works again, run mirrorctl re-add vol DISK. Otherwise, add a new"
+                + " disk: mirrorctl add vol DISK");
     assertThat(of(array("recovering", 0, "in-sync", "recovering")))
-        .containsExactly(Concern.of(Level.WARNING, "vol has 1 of 2 copies: /1 is being filled"));
+        .containsExactly(Concern.of(Level.WARNING, "vol has 1 of 2 copies: /1 is being rebuilt"));
     assertThat(of(array("failed", 0, "faulty", "faulty")).getFirst().level())
         .isEqualTo(Level.CRITICAL);
   }
@@ -79,7 +81,9 @@ class ProblemsTest {
     assertThat(of(array("recovering", 0, "in-sync", "in-sync", "replacing")))
         .containsExactly(Concern.of(Level.INFO, "A disk of vol is being replaced"));
     assertThat(of(array("recovering", 0, "in-sync", "replacing")).getFirst().advice())
-        .contains("Put another disk in: mirrorctl add vol DISK");
+        .contains(
+            "If the disk works again, run mirrorctl re-add vol DISK. Otherwise, add a new"
+                + " disk: mirrorctl add vol DISK");
   }
 
   @Test
