@@ -95,8 +95,10 @@ final class Resizing {
     }
     if (sectors < set.sizeSectors() && !force) {
       throw ArrayException.refused(
-          "the array has %d sectors; making it smaller loses what lies behind sector %d; --force does it"
-              .formatted(set.sizeSectors(), sectors));
+          "shrinking the array from %s to %s loses all data beyond the new end; shrink the file system or partitions on it first, and only then repeat the command with --force"
+              .formatted(
+                  size(set.sizeSectors() * SectorRange.SECTOR_BYTES),
+                  size(sectors * SectorRange.SECTOR_BYTES)));
     }
     if (sectors < (checksums.kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
       throw ArrayException.failed("a size of %d sectors".formatted(sectors));

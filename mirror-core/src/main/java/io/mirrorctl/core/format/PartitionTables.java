@@ -73,7 +73,7 @@ final class PartitionTables {
         : new TableAge(member, Env.system().wallClock().instant()).unnamed(reader);
   }
 
-  private static boolean isGpt(AlignedReader reader, long offset) throws IOException {
+  static boolean isGpt(AlignedReader reader, long offset) throws IOException {
     ByteBuffer magic = offset < 0 ? ByteBuffer.allocate(0) : reader.read(offset, Long.BYTES);
     return magic.remaining() == Long.BYTES && magic.getLong(0) == GPT;
   }

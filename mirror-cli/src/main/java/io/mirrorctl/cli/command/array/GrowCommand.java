@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -14,7 +15,9 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Option;
+import picocli.CommandLine.Spec;
 
 @Command(
     name = "grow",
@@ -24,6 +27,7 @@ import picocli.CommandLine.Option;
           + " NBD clients see a new size when they connect anew."
     })
 public final class GrowCommand extends ArraySubcommand {
+  private static final int MIN_ARRAY_BYTES = 4096;
 
   @Option(
       names = "--members",
@@ -106,6 +110,8 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Mixin private DryRunOption dryRun;
 
+  @Spec private CommandSpec command;
+
   /** As users write it. */
   enum Switch {
     on,
@@ -139,6 +145,9 @@ public final class GrowCommand extends ArraySubcommand {
     if (size != null && size.bytes() == 0) {
       throw usage("an array of 0 bytes is none");
     }
+    if (size != null && !force) {
+      checkNoShrinkWithoutUnit(console);
+    }
     NodeRequest.Grow grow =
         new NodeRequest.Grow(
             array(),
@@ -149,6 +158,24 @@ public final class GrowCommand extends ArraySubcommand {
             force,
             assumeClean);
     return change(console, grow);
+  }
+
+  /**
+   * mdadm reads a bare size as KiB, so such a shrink is probably a mistake and must not suggest
+   * {@code --force}.
+   */
+  private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
+    String typed = command.findOption("--size").originalStringValues().getLast().strip();
+    if (!typed.chars().allMatch(Character::isDigit)) {
+      return;
+    }
+    long current = ask(console, new NodeRequest.Detail(array())).sizeBytes();
+    if (size.bytes() < current) {
+      throw new CommandException(
+          size.bytes() < MIN_ARRAY_BYTES ? ExitCode.USAGE : ExitCode.PROTECTED,
+          "%1$s: --size %2$s means %2$s bytes, and shrinking the array from %3$s to %4$s loses data; if you meant KiB, as in mdadm, use --size %2$sK; if you meant to shrink the array, specify the size with a unit"
+              .formatted(array(), typed, ByteSize.text(current), size));
+    }
   }
 
   private ExitCode change(Console console, NodeRequest<ArrayDetail> request)

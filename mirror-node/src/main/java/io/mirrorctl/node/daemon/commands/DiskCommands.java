@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ContentExtent;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -115,8 +116,25 @@ final class DiskCommands {
   }
 
   private String wouldGrow(NodeArray array, NodeRequest.Grow request) throws IOException {
+    if (request.sizeBytes().isPresent()) {
+      checkContentsFit(array, sectors(array, request));
+    }
     return new DryRuns(arrays).grow(array, request)
         + (checksums.checkResize(array, request) ? ", and its checksums would be made anew" : "");
+  }
+
+  /** Refuses to truncate a recognized file system or partition, even with {@code --force}. */
+  private static void checkContentsFit(NodeArray array, long sectors) throws IOException {
+    if (sectors >= array.status().sizeSectors()) {
+      return;
+    }
+    Optional<ContentExtent> contents = ContentExtent.of(array.mirror().device());
+    if (contents.isPresent() && contents.get().sectors() > sectors) {
+      throw ArrayException.refused(
+          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs --all on the attached array"
+              .formatted(
+                  contents.get().kind(), Math.ceilDiv(contents.get().sectors(), 2), sectors / 2));
+    }
   }
 
   /** The size that was asked for. */

@@ -1,0 +1,82 @@
+package io.mirrorctl.cli.command.array;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.core.LocalMirror;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class GrowCommandTest {
+  @TempDir Path directory;
+  private NodeRig rig;
+  private List<Path> disks;
+
+  @BeforeEach
+  void start() throws IOException, InterruptedException {
+    rig = NodeRig.start(directory);
+    disks = rig.mirror();
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    rig.close();
+  }
+
+  private Cli.Run run(int status, Object... arguments) {
+    Cli.Run run = rig.run(arguments);
+    assertThat(run.code()).as(run.err()).isEqualTo(status);
+    return run;
+  }
+
+  private long detail(String key) {
+    return run(0, "detail", "m", "--json").json().get(key).asLong();
+  }
+
+  private void writeExt4Superblock(int kibibytes) throws IOException {
+    ByteBuffer block = ByteBuffer.allocate(4096).order(ByteOrder.LITTLE_ENDIAN);
+    block.putInt(1024 + 4, kibibytes).putShort(1024 + 0x38, (short) 0xEF53);
+    run(0, "stop", "m");
+    try (LocalMirror mirror = LocalMirror.assemble(disks.get(0), disks.get(1))) {
+      mirror.write(0, block);
+    }
+    run(0, "assemble", "m", disks.get(0), disks.get(1));
+  }
+
+  @Test
+  void aShrinkWithoutAUnitSuggestsKibibytesInsteadOfForce() {
+    run(0, "grow", "m", "--size", "1048576", "--force");
+    assertThat(run(4, "grow", "m", "--size", "6000").err())
+        .contains("6000 bytes", "--size 6000K")
+        .doesNotContain("--force");
+    assertThat(run(2, "grow", "m", "--size", "2000").err()).contains("--size 2000K");
+    run(0, "grow", "m", "--size", "6000K", "--assume-clean");
+    assertThat(detail("sizeBytes")).isEqualTo(6000 << 10);
+    run(0, "grow", "m", "--size", "6291456", "--assume-clean");
+    assertThat(detail("sizeBytes")).isEqualTo(6291456);
+  }
+
+  @Test
+  void aShrinkNeverTruncatesAFileSystem() throws IOException {
+    long before = detail("sizeBytes");
+    writeExt4Superblock(4096);
+    assertThat(run(4, "grow", "m", "--size", "2M").err())
+        .contains("ends at 4096 KiB")
+        .doesNotContain("--force");
+    run(4, "grow", "m", "--size", "2M", "--force");
+    assertThat(detail("sizeBytes")).isEqualTo(before);
+
+    writeExt4Superblock(2048);
+    assertThat(run(4, "grow", "m", "--size", "2M").err()).contains("to 2M", "--force");
+    run(0, "grow", "m", "--size", "2M", "--force");
+    assertThat(detail("sizeBytes")).isEqualTo(2 << 20);
+  }
+}
