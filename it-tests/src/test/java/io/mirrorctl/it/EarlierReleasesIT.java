@@ -6,6 +6,11 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockExtension;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -85,6 +90,44 @@ class EarlierReleasesIT {
       for (NumberedWriter writer : writers) {
         writer.check(reader);
       }
+    }
+  }
+
+  @Test
+  void anOldNodePreservesTheSuperblocksThatANewNodeMigrated() throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(ReleasedProgram.THIRD);
+    Files.createDirectory(directory.resolve("state"));
+    Tool.of("truncate", "-s", "16M", disks.get(0), disks.get(1)).run();
+    Tool.of(old.command("create", "m", disks.get(0), disks.get(1), "--cluster=c", "--assume-clean"))
+        .run();
+    long seconds = superblock(disks.getFirst()).ctimeInstant().getEpochSecond();
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+      Object[] common = {
+        "--cluster=c",
+        "--zookeeper",
+        zookeeper.connectString(),
+        "--assemble",
+        MemberFiles.assemble("m", disks)
+      };
+      NodeProcess one = start(old, "n1", common);
+      ClusterNodes.awaitExport(one);
+      NodeProcess two = start(null, "n2", common);
+      ClusterNodes.awaitExport(two);
+      assertThat(two.terminate()).as(two.log()).isZero();
+      Tool.of(old.command("grow", "m", "--members=3", "--socket", one.ready().socket())).run();
+      assertThat(one.terminate()).as(one.log()).isZero();
+    }
+    for (Path disk : disks) {
+      Superblock written = superblock(disk);
+      assertThat(written.raidDisks()).isEqualTo(3);
+      assertThat(written.ctime()).isEqualTo(seconds);
+      assertThat(SuperblockExtension.of(written)).isPresent();
+    }
+  }
+
+  private static Superblock superblock(Path disk) throws IOException {
+    try (FileDevice device = FileDevice.open(disk, new DeviceAccess.Exclusive())) {
+      return MemberMetadata.readSuperblock(device).examinable().orElseThrow();
     }
   }
 

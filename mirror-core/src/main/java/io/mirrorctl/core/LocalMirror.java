@@ -22,21 +22,23 @@ import java.util.Optional;
  * An array that this process has for itself: made or assembled, kept in sync, read and written. The
  * door for Java programs that embed the mirror.
  *
- * <p>Units: offsets are bytes; requests need no alignment. Threading: any thread. Failure: {@link
- * io.mirrorctl.core.array.ArrayException} if it cannot be assembled; {@link IOException} from a
- * write means that nothing is known about it, from a read that no member could give the data. Run
- * the process with {@code --enable-native-access=ALL-UNNAMED}, as disks are read and written
- * through the C library.
+ * <p>Units: offsets are bytes; {@link #read} and {@link #write} need no alignment. Threading: any
+ * thread. Failure: {@link io.mirrorctl.core.array.ArrayException} if it cannot be assembled; {@link
+ * IOException} from a write means that nothing is known about it, from a read that no member could
+ * give the data. Run the process with {@code --enable-native-access=ALL-UNNAMED}, as disks are read
+ * and written through the C library.
  */
 public final class LocalMirror implements Mirror {
   private final MirrorArray array;
   private final SyncThread sync;
   private final BlockDevice device;
+  private final BlockDevice unaligned;
 
   private LocalMirror(MirrorArray array, SyncThread sync) {
     this.array = array;
     this.sync = sync;
     this.device = array.device();
+    this.unaligned = array.unalignedDevice();
   }
 
   /**
@@ -104,12 +106,12 @@ public final class LocalMirror implements Mirror {
 
   /** Reads from {@code offset} until the buffer is full. */
   public void read(long offset, ByteBuffer into) throws IOException {
-    device.read(offset, into);
+    unaligned.read(offset, into);
   }
 
   /** Writes all of the buffer; readable when this returns, durable after {@link #flush}. */
   public void write(long offset, ByteBuffer from) throws IOException {
-    device.write(offset, from, WriteOption.NONE);
+    unaligned.write(offset, from, WriteOption.NONE);
   }
 
   /** Returns when all writes that returned before are on stable storage of every member. */
@@ -118,7 +120,7 @@ public final class LocalMirror implements Mirror {
   }
 
   public long sizeBytes() {
-    return device.sizeBytes();
+    return unaligned.sizeBytes();
   }
 
   @Override

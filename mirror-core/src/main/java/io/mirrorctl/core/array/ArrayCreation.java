@@ -24,6 +24,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockErasure;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
@@ -265,6 +266,11 @@ public final class ArrayCreation {
           "logical blocks of %d bytes: 512, 1024, 2048 or 4096 are possible".formatted(bytes));
     }
     int sector = disk.blockSizes().minimum();
+    if (sector > LargestSector.MOST_BYTES) {
+      throw ArrayException.failed(
+          "%s has sectors of %d bytes, which md metadata does not support; use a disk with sectors of at most %d bytes"
+              .formatted(disk.name(), sector, LargestSector.MOST_BYTES));
+    }
     if (bytes != 0 && bytes < sector) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, so logical blocks of %d are too small; take %d"
@@ -341,7 +347,7 @@ public final class ArrayCreation {
     for (int number = 0; number < disks.size(); number++) {
       writeBeforeSuperblock(disks.get(number), layouts.get(number));
     }
-    long now = Superblock.toRawTime(env.wallClock().instant()); // one: members must agree on ctime
+    Instant now = env.wallClock().instant(); // one: members must agree on ctime
     for (int number = 0; number < disks.size(); number++) {
       Superblocks.store(disks.get(number), superblock(number, now));
     }
@@ -431,15 +437,17 @@ public final class ArrayCreation {
         .build();
   }
 
-  private Superblock superblock(int index, long now) {
+  private Superblock superblock(int index, Instant now) {
+    int memberBytes = Math.toIntExact(unitSectors(disks) * SectorRange.SECTOR_BYTES);
+    SectorSize sectorSize = SectorSize.of(request.logicalBlockSize(), memberBytes);
     MemberLayout layout = layouts.get(index);
     BlockDevice disk = disks.get(index);
     Superblock.Builder builder =
         Superblock.builder()
             .setUuid(setUuid)
             .setName(request.setName())
-            .ctime(now)
-            .utime(now)
+            .ctime(now.getEpochSecond())
+            .utime(Superblock.toRawTime(now))
             .keepsChecksums(request.checksums().isPresent())
             .level(1)
             .size(layout.size())
@@ -452,7 +460,8 @@ public final class ArrayCreation {
             .devflags(request.writeMostly().contains(disk) ? Superblock.WRITE_MOSTLY : 0)
             .bblogSize(layout.bblogSize())
             .bblogOffset(layout.bblogOffset())
-            .logicalBlockSize(request.logicalBlockSize())
+            .logicalBlockSize(sectorSize.logicalBlockSize())
+            .newLayout(sectorSize.extension(request.checksums().isPresent()).encode())
             .resyncOffset(request.assumeClean() ? Superblock.MAX_SECTOR : 0)
             .devRoles(roles());
     if (layout.bitmapKind() != BitmapKind.NONE) {

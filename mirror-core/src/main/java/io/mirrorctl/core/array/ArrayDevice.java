@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.Sets;
+import com.google.common.primitives.Ints;
 import io.mirrorctl.core.array.RedoReplay.CutOffWrite;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
@@ -17,9 +18,8 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An array as its clients see it: requests of any alignment if one node has the array alone, of
- * whole sectors of its members if it is shared, and of whole logical blocks where the superblocks
- * record their size.
+ * The block device through which clients use an array. Requests are always aligned to the members'
+ * sectors if the array is shared, and to md's logical block size if the superblocks record one.
  */
 final class ArrayDevice implements BlockDevice {
   private static final int MAX_REQUEST_BYTES = 32 << 20;
@@ -36,10 +36,17 @@ final class ArrayDevice implements BlockDevice {
 
   /**
    * @param cutOff what readers see in place of what is there
+   * @param alignment the alignment in bytes to require in addition, or 1 for none
    */
-  ArrayDevice(ArrayParts parts, ArrayData data, AtomicWrites atomic, List<CutOffWrite> cutOff) {
+  ArrayDevice(
+      ArrayParts parts,
+      ArrayData data,
+      AtomicWrites atomic,
+      List<CutOffWrite> cutOff,
+      int alignment) {
     int unit = parts.unit().bytes();
-    int minimum = Math.max(parts.logicalBlockSize(), parts.isShared() ? unit : 1);
+    int minimum =
+        Ints.max(alignment, parts.sectorSize().logicalBlockSize(), parts.isShared() ? unit : 1);
     this.name = parts.name();
     this.data = data;
     this.atomic = atomic;

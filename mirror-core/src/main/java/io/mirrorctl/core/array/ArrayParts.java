@@ -23,7 +23,7 @@ import java.util.function.Consumer;
  * sets.
  *
  * @param name under which this node knows the array
- * @param logicalBlockSize bytes, as the superblocks recorded it at assembly; 0 if they did not
+ * @param sectorSize the sector size that clients see
  * @param bitmap of this node's slot
  * @param storage that slot on the members
  * @param unit the members' largest sector
@@ -33,7 +33,7 @@ record ArrayParts(
     String name,
     UUID uuid,
     BitmapKind kind,
-    int logicalBlockSize,
+    SectorSize sectorSize,
     ArrayOptions options,
     ClusterPort cluster,
     Env env,
@@ -75,7 +75,8 @@ record ArrayParts(
     boolean isAlone = !isShared && !options.readOnly();
     var proof = new MemberProof(members, bitmap, cluster.slot(), isShared, isAlone);
     var expected = new ExpectedDisks(members, proof, isShared, events, env.ticker());
-    var superblocks = new Superblocks(kind, assembly.logicalBlockSize(), env);
+    var superblocks = new Superblocks(kind, assembly.sectorSize(), env);
+    superblocks.checksumsPending(assembly.expectsChecksums());
     superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
     superblocks.keepsRedo(assembly.plan().keepsRedo());
     var parts =
@@ -83,7 +84,7 @@ record ArrayParts(
             name,
             assembly.identity().uuid(),
             kind,
-            assembly.logicalBlockSize(),
+            assembly.sectorSize(),
             isShared ? options.withReadPolicy(ReadPolicy.CLUSTERED) : options,
             cluster,
             env,

@@ -43,7 +43,9 @@ final class ArrayStart {
         place.candidate().eraseLaterOwner();
       }
     }
-    if (cluster.otherSlots().isEmpty() || !saysWritten) {
+    if (cluster.otherSlots().isEmpty()
+        || !saysWritten
+        || Superblocks.needMigration(members.current())) {
       members.change(set -> set);
       leaveTraceWithoutBitmap(parts);
     }

@@ -1,10 +1,10 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.OptionalLong;
 
 /**
@@ -21,7 +21,7 @@ final class ArrayStop {
   private final ArrayData data;
   private final Superblocks superblocks;
   private volatile Optional<BitmapChange> change = Optional.empty();
-  private volatile OptionalInt logicalBlockSize = OptionalInt.empty();
+  private volatile Optional<SectorSize> sectorSize = Optional.empty();
 
   ArrayStop(ArrayParts parts, ArrayData data, ArrayRedo redo, Checksums checksums) {
     this.parts = parts;
@@ -49,7 +49,51 @@ final class ArrayStop {
   /** With the last change the superblocks record this, 0 for nothing. */
   void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);
-    logicalBlockSize = OptionalInt.of(bytes);
+    int memberBytes =
+        members.current().notFaulty().stream()
+            .mapToInt(ArrayStop::sectorBytes)
+            .reduce(SectorRange.SECTOR_BYTES, Math::max);
+    // Clearing md's field returns to the sectors of the members, but never enlarges the array's.
+    sectorSize =
+        Optional.of(SectorSize.of(bytes, Math.min(memberBytes, parts.sectorSize().bytes())));
+  }
+
+  /** See {@link MirrorArray#changeSectorSizeAtStop}. */
+  void changeSectorSize(int bytes) throws IOException {
+    checkSectorSize(bytes);
+    sectorSize = Optional.of(SectorSize.of(usesMdField() ? bytes : 0, bytes));
+  }
+
+  /** See {@link MirrorArray#checkSectorSize}. */
+  void checkSectorSize(int bytes) throws IOException {
+    parts.checkWritable();
+    if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
+      throw ArrayException.failed(
+          "the sector size must be 512, 1024, 2048 or 4096 bytes, not " + bytes);
+    }
+    if (usesMdField() || parts.kind() == BitmapKind.CLUSTERED) {
+      checkLogicalBlockSize(bytes);
+    }
+  }
+
+  private boolean usesMdField() {
+    return parts.sectorSize().source() == SectorSize.Source.MD_FIELD;
+  }
+
+  private static int sectorBytes(Leg leg) {
+    return leg.member().device().blockSizes().minimum();
+  }
+
+  /** Smaller sectors are emulated by read-modify-write, which is safe only on a single node. */
+  private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
+    int bytes = parts.sectorSize().bytes();
+    for (Leg leg : set.legs()) {
+      if (sectorBytes(leg) > bytes) {
+        throw ArrayException.refused(
+            "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; replace such disks with disks that have %1$d-byte sectors, or copy the files to a new clustered array"
+                .formatted(bytes, sectorBytes(leg), leg.member().disk()));
+      }
+    }
   }
 
   /** Throws if the array could not have blocks of this size. */
@@ -70,6 +114,7 @@ final class ArrayStop {
     }
     if (next.kind() == BitmapKind.CLUSTERED) {
       redo.checkNone(); // each slot needs a place there
+      checkNoSectorEmulation(set);
     }
     return BitmapChange.plan(next, set);
   }
@@ -94,7 +139,7 @@ final class ArrayStop {
   private MemberSet asLast(MemberSet set) {
     superblocks.resyncOffset(offsetAtStop());
     change.ifPresent(superblocks::changeBitmap);
-    logicalBlockSize.ifPresent(superblocks::logicalBlockSize);
+    sectorSize.ifPresent(superblocks::sectorSize);
     return set;
   }
 

@@ -11,6 +11,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.LocklessBitmap;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockExtension;
 import io.mirrorctl.core.format.Trace;
 import java.io.Closeable;
 import java.io.IOException;
@@ -33,6 +34,7 @@ final class Assembly {
   private final Traces traces;
   private final boolean isAnyOlder;
   private final BitmapKind kind;
+  private final SectorSize sectorSize;
   private final MemberSet members;
   private final BitmapHeader header;
 
@@ -50,6 +52,7 @@ final class Assembly {
       Traces traces,
       boolean isAnyOlder,
       BitmapKind kind,
+      SectorSize sectorSize,
       MemberSet members,
       BitmapHeader header,
       IntPredicate ours,
@@ -60,6 +63,7 @@ final class Assembly {
     this.traces = traces;
     this.isAnyOlder = isAnyOlder;
     this.kind = kind;
+    this.sectorSize = sectorSize;
     this.members = members;
     this.header = header;
     this.ours = ours;
@@ -112,6 +116,16 @@ final class Assembly {
               + " node writes to it");
     }
     checkSupported(plan, kind, options.readOnly());
+    SectorSize sectorSize =
+        SectorSize.recorded(plan)
+            .orElseGet(() -> SectorSize.infer(plan, kind, traces.last(0), unit(plan)));
+    if (port.isShared() && sectorSize.bytes() < unit(plan)) {
+      // Nodes that already have the array serve the larger size, because all agree on the unit.
+      if (alone && !options.force()) {
+        throw sectorsTooLarge(plan, sectorSize);
+      }
+      sectorSize = SectorSize.of(sectorSize.logicalBlockSize(), unit(plan));
+    }
     BitmapHeader header = kind == BitmapKind.NONE ? null : headerOnDisk(plan);
     IntPredicate ours = slot -> alone || slot == port.slot();
     boolean lost =
@@ -122,6 +136,7 @@ final class Assembly {
         traces,
         !plan.equals(told),
         kind,
+        sectorSize,
         members(plan, watch),
         header != null ? header : newHeader(plan, kind),
         ours,
@@ -129,15 +144,30 @@ final class Assembly {
         !options.readOnly() && plan.placed().stream().anyMatch(Assembly::isLockless));
   }
 
+  private static ArrayException sectorsTooLarge(AssemblyPlan plan, SectorSize size) {
+    List<String> disks =
+        plan.placed().stream()
+            .map(AssemblyPlan.Placed::candidate)
+            .filter(candidate -> candidate.device().blockSizes().minimum() > size.bytes())
+            .map(Candidate::disk)
+            .toList();
+    return ArrayException.refused(
+        "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to change its sector size"
+            .formatted(size.bytes(), unit(plan), String.join(", ", disks)));
+  }
+
   /** Refuses what would have to be guessed, or would harm what newer programs wrote. */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
     long unit = unit(plan) / SectorRange.SECTOR_BYTES;
-    int block = logicalBlockSize(plan);
+    int block = SectorSize.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
     for (AssemblyPlan.Placed place : plan.placed()) {
       Candidate candidate = place.candidate();
       Superblock own = candidate.superblock();
       int sector = candidate.device().blockSizes().minimum();
+      if (!readOnly) {
+        ArrayCreation.checkLogicalBlockSize(candidate.device(), 0);
+      }
       if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
             "%s: its data begins at sector %d, inside a sector of its own %d bytes"
@@ -365,7 +395,7 @@ final class Assembly {
   }
 
   private static int unit(AssemblyPlan plan) {
-    int block = logicalBlockSize(plan);
+    int block = SectorSize.recorded(plan).map(SectorSize::bytes).orElse(0);
     boolean endsWithBlock =
         block != 0 && plan.freshest().size() * SectorRange.SECTOR_BYTES % block == 0;
     return plan.placed().stream()
@@ -373,16 +403,15 @@ final class Assembly {
         .reduce(endsWithBlock ? block : SectorRange.SECTOR_BYTES, Math::max);
   }
 
-  /** Bytes in the array's own blocks, as in-sync members record them; 0 if none does. */
-  int logicalBlockSize() {
-    return logicalBlockSize(plan);
+  SectorSize sectorSize() {
+    return sectorSize;
   }
 
-  private static int logicalBlockSize(AssemblyPlan plan) {
-    return plan.placed().stream()
-        .filter(AssemblyPlan.Placed::isInSync)
-        .mapToInt(place -> place.candidate().superblock().logicalBlockSize())
-        .reduce(0, Math::max);
+  /** Returns whether checksums were enabled when mirrorctl last used the array. */
+  boolean expectsChecksums() {
+    return SuperblockExtension.of(plan.freshest())
+        .filter(SuperblockExtension::expectsChecksums)
+        .isPresent();
   }
 
   /**

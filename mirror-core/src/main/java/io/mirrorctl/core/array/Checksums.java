@@ -132,21 +132,32 @@ public final class Checksums {
    * @return what people should know
    */
   List<String> begin(Optional<Label> label, boolean count) throws IOException {
+    // Linux clears the bit behind count, and the label is lost if mdadm resizes the array.
+    boolean expected = count || superblocks.areChecksumsPending();
+    superblocks.checksumsPending(false);
     boolean isAlone = parts.cluster().otherSlots().isEmpty();
     if (label.isPresent() && count) {
       verify = label.get().verifiesAll() ? Verify.ALL : Verify.CACHED;
       load(keep(label.get().area()), isAlone);
       return List.of();
     }
-    if (parts.isReadOnly() || !isAlone || (label.isEmpty() && !count)) {
+    if (parts.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
       return List.of();
     }
-    String reason =
-        label.isPresent()
-            ? renew(label.get())
-            : "checksums are off, as no disk has a readable label of them; " + howToTurnOn();
+    String reason = label.isPresent() ? renew(label.get()) : explainMissingLabel(count);
     parts.happened(new ArrayEvent.ChecksumsVoid(reason));
     return List.of(reason);
+  }
+
+  private String explainMissingLabel(boolean wereMaintained) {
+    if (parts.kind() == BitmapKind.NONE) {
+      return "checksums are off, because another program removed the write-intent bitmap; after mirrorctl grow %s --bitmap internal, %s"
+          .formatted(parts.name(), howToTurnOn());
+    }
+    return wereMaintained
+        ? "checksums are off, as no disk has a readable label of them; " + howToTurnOn()
+        : "checksums are off, because another program resized or changed the array, or a resize was interrupted; "
+            + howToTurnOn();
   }
 
   private void load(KeptChecksums on, boolean isAlone) throws IOException {
@@ -323,15 +334,20 @@ public final class Checksums {
 
   /**
    * Gives the array another size. The area moves with its end, so all checksums are made anew. A
-   * crash in between leaves them off.
+   * crash in between leaves them off, which the next assembly reports.
    */
   void whileResizing(IoTask resize) throws IOException {
     ChecksumArea before = kept.orElseThrow().area();
-    turnOff();
+    superblocks.checksumsPending(true);
     try {
-      resize.run();
+      turnOff();
+      try {
+        resize.run();
+      } finally {
+        turnOn(verify, before.valuesPerPage());
+      }
     } finally {
-      turnOn(verify, before.valuesPerPage());
+      superblocks.checksumsPending(false);
     }
   }
 

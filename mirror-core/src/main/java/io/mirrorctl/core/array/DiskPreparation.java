@@ -144,7 +144,7 @@ final class DiskPreparation {
 
   /** Of a sector that is written in part, one node would bring back what another has changed. */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
-    int block = parts.logicalBlockSize();
+    int block = parts.sectorSize().bytes();
     if (sector > parts.unit().bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
@@ -158,10 +158,10 @@ final class DiskPreparation {
                   parts.name(),
                   parts.members().current().sizeSectors() / step * step / 2));
     }
-    if (sector > parts.unit().bytes() || (block != 0 && sector > block)) {
+    if (sector > block) {
       throw ArrayException.failed(
-          "%s has sectors of %d bytes, and clients of this clustered array may write less, which several nodes cannot do side by side; if its file system has blocks of 4096 or more, mirrorctl grow %s --logical-block-size 4096 makes room for such disks"
-              .formatted(device.name(), sector, parts.name()));
+          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --sector-size 4096 instead"
+              .formatted(device.name(), sector, block, parts.name()));
     }
   }
 

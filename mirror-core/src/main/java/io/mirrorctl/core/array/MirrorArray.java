@@ -114,12 +114,31 @@ public final class MirrorArray implements Closeable {
 
   /** What assembly found worth saying and is still so, for example which disks are stale. */
   public ImmutableList<String> notices() {
-    return use.notices();
+    ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
+    parts.sectorSize().warning(name()).ifPresent(notices::add);
+    return notices.build();
   }
 
-  /** The array as its clients see it; closing it does nothing. */
+  /**
+   * Returns the array as its clients see it. The minimum block size is the {@linkplain #sectorBytes
+   * sector size}, or 1 for 512-byte sectors that need no alignment. Closing the device does
+   * nothing.
+   */
   public BlockDevice device() {
-    return new ArrayDevice(parts, data, new AtomicWrites(redo, parts, data), replay.cutOff());
+    return device(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
+  }
+
+  private BlockDevice device(int alignment) {
+    return new ArrayDevice(
+        parts, data, new AtomicWrites(redo, parts, data), replay.cutOff(), alignment);
+  }
+
+  /**
+   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records
+   * md's logical block size. It does not advertise the sector size, so do not export it to hosts.
+   */
+  public BlockDevice unalignedDevice() {
+    return device(1);
   }
 
   /** The end of the array that is taken for {@link BlockDevice#writeAtomically}. */
@@ -209,7 +228,7 @@ public final class MirrorArray implements Closeable {
         set.raidDisks(),
         parts.isReadOnly(),
         set.isDegraded(),
-        parts.logicalBlockSize(),
+        parts.sectorSize().logicalBlockSize(),
         kind,
         kind == BitmapKind.NONE ? 0 : parts.bitmap().geometry().chunkBytes(),
         kind == BitmapKind.CLUSTERED
@@ -276,6 +295,32 @@ public final class MirrorArray implements Closeable {
   /** Looks whether the array could have logical blocks of this size; throws if not. */
   public void checkLogicalBlockSize(int bytes) throws IOException {
     stop.checkLogicalBlockSize(bytes);
+  }
+
+  /** Returns the logical sector size that the array presents to its clients, in bytes. */
+  public int sectorBytes() {
+    return parts.sectorSize().bytes();
+  }
+
+  /**
+   * Records a sector size when the array is stopped, unless other nodes are using it then. The data
+   * is not converted. md's logical block size changes too, but only if the array records one.
+   *
+   * @param bytes 512, 1024, 2048 or 4096
+   * @throws ArrayException if {@link #checkSectorSize} rejects the size
+   */
+  public void changeSectorSizeAtStop(int bytes) throws IOException {
+    stop.changeSectorSize(bytes);
+  }
+
+  /**
+   * Checks whether the array can have this sector size.
+   *
+   * @throws ArrayException if the size is invalid, or if it is smaller than a member's and the
+   *     array is clustered or records md's logical block size
+   */
+  public void checkSectorSize(int bytes) throws IOException {
+    stop.checkSectorSize(bytes);
   }
 
   /**

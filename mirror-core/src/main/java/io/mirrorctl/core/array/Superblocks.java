@@ -14,6 +14,7 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockExtension;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -28,21 +29,21 @@ import java.util.Optional;
  */
 final class Superblocks {
   private final Env env;
-  private volatile int logicalBlockSize;
+  private volatile SectorSize sectorSize;
   private volatile BitmapKind kind;
   private volatile Optional<BitmapChange> bitmapChange = Optional.empty();
   private volatile boolean keepsRedo;
   private volatile Optional<ChecksumArea> checksums = Optional.empty();
 
+  /** Whether checksums are enabled although they may not be maintained at the moment. */
+  private volatile boolean checksumsPending;
+
   /** Sectors known in sync; MAX_SECTOR when clean, 0 while the array may be written. */
   private volatile long resyncOffset;
 
-  /**
-   * @param logicalBlockSize what all members record of the array's own blocks
-   */
-  Superblocks(BitmapKind kind, int logicalBlockSize, Env env) {
+  Superblocks(BitmapKind kind, SectorSize sectorSize, Env env) {
     this.kind = kind;
-    this.logicalBlockSize = logicalBlockSize;
+    this.sectorSize = sectorSize;
     this.env = env;
   }
 
@@ -67,9 +68,45 @@ final class Superblocks {
     bitmapChange = Optional.of(change);
   }
 
-  /** What all superblocks record of the array's own blocks from now on. */
-  void logicalBlockSize(int bytes) {
-    logicalBlockSize = bytes;
+  /** Sets the sector size that all superblocks record from now on. */
+  void sectorSize(SectorSize size) {
+    sectorSize = size;
+  }
+
+  /**
+   * While this is set, the superblocks record {@link SuperblockExtension#expectsChecksums} even
+   * without a checksum area, so that a crash cannot disable checksums silently.
+   */
+  void checksumsPending(boolean pending) {
+    checksumsPending = pending;
+  }
+
+  boolean areChecksumsPending() {
+    return checksumsPending;
+  }
+
+  /**
+   * Returns whether a member lacks the extension, or has a creation time that is to be corrected.
+   */
+  static boolean needMigration(MemberSet set) {
+    return set.notFaulty().stream()
+        .map(leg -> leg.member().superblock())
+        .anyMatch(own -> SuperblockExtension.of(own).isEmpty() || own.ctime() != ctime(own, set));
+  }
+
+  /**
+   * Returns the creation time to write, without the microseconds that earlier releases stored.
+   *
+   * <p>mdadm refuses to assemble disks whose creation times differ. The correction therefore does
+   * not begin while a member is missing or faulty, but it is always completed once any member has
+   * it.
+   */
+  private static long ctime(Superblock own, MemberSet set) {
+    long seconds = own.ctimeSeconds();
+    boolean allWritable = !set.isDegraded() && set.legs().stream().noneMatch(Leg::isFaulty);
+    boolean begun =
+        set.legs().stream().anyMatch(leg -> leg.member().superblock().ctime() == seconds);
+    return allWritable || begun ? seconds : own.ctime();
   }
 
   void resyncOffset(long sectors) {
@@ -263,7 +300,9 @@ final class Superblocks {
             .keepsRedo(keepsRedo)
             .keepsChecksums(checksums.isPresent())
             .resyncOffset(resyncOffset)
-            .logicalBlockSize(logicalBlockSize)
+            .ctime(ctime(own, set))
+            .logicalBlockSize(sectorSize.logicalBlockSize())
+            .newLayout(sectorSize.extension(checksums.isPresent() || checksumsPending).encode())
             .recoveryOffset(0)
             .cntCorrectedRead(own.cntCorrectedRead() + leg.member().takeCorrectedReads())
             .devRoles(roles);

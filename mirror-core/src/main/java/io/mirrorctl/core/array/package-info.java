@@ -38,7 +38,7 @@
  *   <li><b>Assembly.</b> {@code Assembly} reads a {@code Lineup} of disks, each a {@code
  *       Candidate}. {@code AssemblyPlan} gives them roles; {@code Absentees}, {@code Halves} and
  *       {@code Traces} find missing, diverged and older ones. {@code ArrayIdentity} is what nodes
- *       compare before.
+ *       compare before. {@code SectorSize} is the sector size that clients see.
  *   <li><b>Start and stop.</b> {@code ArrayUse} runs {@code ArrayStart}, the {@code BitmapDaemon}
  *       and {@code ArrayStop}, and keeps the {@code Notices}. A stop can make a {@code
  *       BitmapChange} to the {@code NextBitmap}.

@@ -36,7 +36,8 @@ import java.util.stream.Stream;
  * @param newLevel reshape only
  * @param reshapePosition reshape only, array sectors
  * @param deltaDisks reshape only
- * @param newLayout reshape only
+ * @param newLayout the new layout during a reshape; otherwise it may hold a {@link
+ *     SuperblockExtension}
  * @param newChunk reshape only, sectors
  * @param newOffset reshape only, sectors, signed
  * @param dataOffset first data sector of this device
@@ -293,7 +294,15 @@ public record Superblock(
     return (utime & KEEPS_CHECKSUMS) != 0;
   }
 
-  /** The raw form of a time, for {@code ctime} and {@code utime}. */
+  /**
+   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds
+   * that mdadm passes to it, so {@code mdadm --grow} fails on any other value.
+   */
+  public long ctimeSeconds() {
+    return ctime & SECONDS_MASK;
+  }
+
+  /** Returns the raw form of a time for {@code utime}. See also {@link #ctimeSeconds}. */
   public static long toRawTime(Instant instant) {
     return (instant.getEpochSecond() & SECONDS_MASK) | ((long) (instant.getNano() / 1000) << 40);
   }

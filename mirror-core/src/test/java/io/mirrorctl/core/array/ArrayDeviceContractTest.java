@@ -16,12 +16,13 @@ import org.junit.jupiter.api.Nested;
 /** An array is a block device like any other. */
 class ArrayDeviceContractTest {
 
-  private static BlockDevice array(int sector, Set<DeviceFeature> features) throws IOException {
+  private static WholeArray array(int sector, Set<DeviceFeature> features) throws IOException {
     List<SimDisk> disks =
         List.of(new SimDisk("disk0", 56L << 20, sector), new SimDisk("disk1", 56L << 20, sector));
     disks.forEach(disk -> disk.features(features));
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
-    return new WholeArray(ArrayRig.assemble(disks));
+    LocalMirror mirror = ArrayRig.assemble(disks);
+    return new WholeArray(mirror, mirror.device());
   }
 
   @Nested
@@ -40,12 +41,21 @@ class ArrayDeviceContractTest {
     }
   }
 
+  @Nested
+  class UnalignedOnDisksWithSectorsOf4096 extends UpdateContract {
+    @Override
+    protected BlockDevice open() throws IOException {
+      LocalMirror mirror = array(4096, EnumSet.of(DeviceFeature.FAST_ZEROES)).mirror;
+      return new WholeArray(mirror, mirror.array().unalignedDevice());
+    }
+  }
+
   /** Closes the array with its device. */
   private static final class WholeArray extends ForwardingDevice {
     private final LocalMirror mirror;
 
-    WholeArray(LocalMirror mirror) {
-      super(mirror.device());
+    WholeArray(LocalMirror mirror, BlockDevice device) {
+      super(device);
       this.mirror = mirror;
     }
 

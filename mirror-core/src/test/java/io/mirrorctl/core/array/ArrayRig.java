@@ -7,7 +7,6 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapKind;
@@ -156,7 +155,7 @@ public final class ArrayRig {
 
   public static void write(LocalMirror mirror, long offset, int fill, int length)
       throws IOException {
-    mirror.device().write(offset, filled(fill, length), WriteOption.NONE);
+    mirror.write(offset, filled(fill, length));
   }
 
   public static byte[] read(LocalMirror mirror, long offset, int length) throws IOException {

@@ -162,7 +162,9 @@ class CutOffChangesTest {
         new MemberSet(ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events);
     Member told = legs.get(1).member();
     told.superblock(told.superblock().toBuilder().events(events).build());
-    var superblocks = new Superblocks(BitmapKind.CLUSTERED, 512, CrashBench.env(Runnable::run));
+    var superblocks =
+        new Superblocks(
+            BitmapKind.CLUSTERED, SectorSize.of(512, 512), CrashBench.env(Runnable::run));
 
     List<List<DiskImage>> cuts =
         cuts(

@@ -11,6 +11,7 @@ import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockExtension;
 import io.mirrorctl.node.answer.ByteSize;
 import java.time.Instant;
 import java.time.ZoneId;
@@ -95,6 +96,9 @@ final class SuperblockReport {
     if (s.logicalBlockSize() != 0) {
       report.text("Logical Block", Integer.toUnsignedString(s.logicalBlockSize()) + " bytes");
     }
+    SuperblockExtension.of(s)
+        .filter(extension -> extension.sectorBytes() != 0 && s.logicalBlockSize() == 0)
+        .ifPresent(extension -> report.text("Sector Size", extension.sectorBytes() + " bytes"));
     report
         .text("Unused Space", unusedSpace())
         .field("state", "State", s.isClean() ? "clean" : "active")

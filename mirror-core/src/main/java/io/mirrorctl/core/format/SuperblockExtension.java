@@ -1,0 +1,54 @@
+package io.mirrorctl.core.format;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.core.block.SectorRange;
+import java.util.Optional;
+
+/**
+ * The properties of an array that mirrorctl stores in the superblock's {@code new_layout} field.
+ *
+ * <p>Linux and mdadm use that field only while {@link Feature#RESHAPE_ACTIVE} is set. Otherwise
+ * they preserve it and copy it to new members, and so do earlier releases of mirrorctl. The padding
+ * is not an alternative, because Linux rejects a member whose padding is not zero.
+ *
+ * @param sectorBytes the sector size that clients see, or 0 if {@link Superblock#logicalBlockSize}
+ *     defines it
+ * @param sectorSizeUncertain whether the array may have been used with another sector size, and the
+ *     operator has not confirmed this one yet
+ * @param expectsChecksums whether checksums are enabled; unlike {@link Superblock#keepsChecksums},
+ *     this flag survives a superblock update by Linux
+ */
+public record SuperblockExtension(
+    int sectorBytes, boolean sectorSizeUncertain, boolean expectsChecksums) {
+  private static final int MAGIC = 0x4D43_0000;
+  private static final int MAGIC_MASK = 0xFFFF_0000;
+  private static final int SECTORS_MASK = 0xFF;
+  private static final int UNCERTAIN = 1 << 8;
+  private static final int CHECKSUMS = 1 << 9;
+
+  public SuperblockExtension {
+    checkArgument(Superblock.isLogicalBlockSize(sectorBytes), "sector size %s", sectorBytes);
+  }
+
+  /** Returns the extension of a superblock, or empty if the field holds anything else. */
+  public static Optional<SuperblockExtension> of(Superblock superblock) {
+    int field = superblock.newLayout();
+    int bytes = (field & SECTORS_MASK) * SectorRange.SECTOR_BYTES;
+    if (superblock.has(Feature.RESHAPE_ACTIVE)
+        || (field & MAGIC_MASK) != MAGIC
+        || !Superblock.isLogicalBlockSize(bytes)) {
+      return Optional.empty();
+    }
+    return Optional.of(
+        new SuperblockExtension(bytes, (field & UNCERTAIN) != 0, (field & CHECKSUMS) != 0));
+  }
+
+  /** Returns the value of {@code new_layout} that stores this extension. */
+  public int encode() {
+    return MAGIC
+        | (sectorBytes / SectorRange.SECTOR_BYTES)
+        | (sectorSizeUncertain ? UNCERTAIN : 0)
+        | (expectsChecksums ? CHECKSUMS : 0);
+  }
+}
