@@ -41,9 +41,10 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "create",
     description = {
-      "Make a new array.",
-      "Disks that hold anything are refused (exit code 4), unless --force.",
-      "The members are made equal when the array is first assembled, unless --assume-clean."
+      "Create a RAID1 array.",
+      "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
+      "The array is not started. Its members are synchronized when it is first"
+          + " assembled, unless you specify --assume-clean."
     },
     footer = {
       "",
@@ -61,8 +62,8 @@ public final class CreateCommand extends DiskSubcommand {
       index = "0",
       paramLabel = "NAME",
       description =
-          "Name of the array. Superblocks tell it as CLUSTER:NAME or HOST:NAME where that has room; a long"
-              + " host name is cut.")
+          "The name of the array. The superblocks store it as CLUSTER:NAME or HOST:NAME if"
+              + " that fits. A long host name is truncated.")
   private String name;
 
   @Parameters(
@@ -70,79 +71,85 @@ public final class CreateCommand extends DiskSubcommand {
       arity = "1..*",
       paramLabel = "DISK",
       description =
-          "Members, in the order of their roles: files, block devices or NBD URLs; or the word missing,"
-              + " for one that is added later.")
+          "The members, in role order: files, block devices or NBD URLs. The word missing"
+              + " reserves a role for a disk that you add later.")
   private List<String> disks;
 
   @Option(
       names = "--cluster",
       paramLabel = "NAME",
-      description = "The array is for the nodes of this cluster, at the same time.")
+      description = "Create an array that the nodes of this cluster can use concurrently.")
   private String cluster;
 
   @Option(
       names = "--nodes",
       paramLabel = "N",
       description =
-          "How many nodes of the cluster can have the array at once: slots of its bitmap, 2 to 256."
-              + " Default: 4.")
+          "The maximum number of nodes that can use the array concurrently, from 2 to 256."
+              + " Each node needs one bitmap slot. Default: 4.")
   private Integer nodes;
 
   @Option(
       names = "--bitmap",
       paramLabel = "KIND",
       description =
-          "${COMPLETION-CANDIDATES}. Default: clustered with --cluster, else internal. Without a"
-              + " bitmap every crash is followed by a resync of the whole array.")
+          "The type of write-intent bitmap: ${COMPLETION-CANDIDATES}. Without a bitmap,"
+              + " every crash causes a full resync. Default: clustered with --cluster, otherwise"
+              + " internal.")
   private Bitmap bitmap;
 
   @Option(
       names = "--bitmap-chunk",
       paramLabel = "SIZE",
-      description = "What one bit stands for, a power of two. Default: 64M, more if need be.")
+      description =
+          "The amount of data that one bitmap bit covers, a power of two from 4K to 2G."
+              + " Default: 64M, or more if the bitmap would not fit.")
   private ByteSize bitmapChunk;
 
   @Option(
       names = "--size",
       paramLabel = "SIZE",
-      description = "What to use of each member, in bytes or with K, M, G or T. Default: max.")
+      description =
+          "The space to use on each member. A number without a suffix (K, M, G or T) means"
+              + " bytes, not KiB as in mdadm. Default: max.")
   private ByteSize size = ByteSize.MAX;
 
   @Option(
       names = "--logical-block-size",
       paramLabel = "N",
       description =
-          "The fewest bytes that clients can read or write: 512, 1024, 2048 or 4096. Default: what the"
-              + " disks' sectors allow. Linux before 6.19 does not take an array for which this is given.")
+          "Set the sector size to 512, 1024, 2048 or 4096 bytes, and record it for Linux"
+              + " too. Linux before 6.19 cannot assemble an array created with this option."
+              + " Default: the largest sector size of the disks.")
   private int logicalBlock;
 
   @Option(
       names = "--spare",
       paramLabel = "DISK",
-      description = "A disk that takes the place of a member that fails.")
+      description = "Add a spare disk, which replaces a member that fails.")
   private List<String> spares = List.of();
 
   @Option(
       names = "--write-mostly",
       paramLabel = "DISK",
       description =
-          "One of the members, read only when no other can be. Linux's tools do not make clustered"
-              + " arrays with such.")
+          "Read from this member only if no other member is readable. mdadm does not create"
+              + " clustered arrays with write-mostly members.")
   private List<String> writeMostly = List.of();
 
   @Option(
       names = "--bad-block-log",
       description =
-          "Members log places that they cannot write, instead of being failed. Only for clustered"
-              + " arrays, and not for such as several Linux hosts are to share; others have the log"
-              + " anyway.")
+          "Record unwritable sectors instead of failing the member. Only clustered arrays"
+              + " need this option, because other arrays always have the log. Do not use it if"
+              + " several hosts will share the array through Linux md.")
   private boolean badBlockLog;
 
   @Option(
       names = "--checksums",
       description =
-          "Keep a checksum of every block, which shows the right disk when disks differ. They take a"
-              + " thousandth of each disk.")
+          "Store a checksum of every block, to identify the correct copy when members"
+              + " differ. Checksums use a thousandth of each disk.")
   private boolean checksums;
 
   @Option(names = "--verify-reads", paramLabel = "all|cached", description = VerifyReads.HELP)
@@ -150,17 +157,22 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Option(
       names = "--assume-clean",
-      description = "The members are equal already (all zero, say): nothing is resynced.")
+      description =
+          "Skip the initial resync. Use this option only if the members are already"
+              + " identical, for example all zeros.")
   private boolean assumeClean;
 
   @Option(
       names = "--force",
       description =
-          "Also take disks that hold something, which is lost; and for a clustered array NBD servers"
-              + " that do not promise all nodes the same data.")
+          "Overwrite disks that contain data, which destroys that data. For a clustered"
+              + " array, also accept NBD servers that do not guarantee that all nodes see the same"
+              + " data.")
   private boolean force;
 
-  @Option(names = "--dry-run", description = "Check everything, print the plan, write nothing.")
+  @Option(
+      names = "--dry-run",
+      description = "Run all checks and print the plan without writing anything.")
   private boolean dryRun;
 
   /** The kinds as users write them. */
@@ -334,9 +346,10 @@ public final class CreateCommand extends DiskSubcommand {
     cached(Checksums.Verify.CACHED);
 
     static final String HELP =
-        "Which reads are compared with their checksums: all, or cached (the default). cached means"
-            + " whole blocks of 4K, and on arrays above about 65 GB not all scattered ones. all can"
-            + " halve the rate of those. Reads of clustered arrays are never verified.";
+        "Select the reads that are verified against checksums. The default, cached,"
+            + " verifies whole 4K blocks, but skips some random reads on arrays larger than"
+            + " about 65 GB. The value all verifies every read, which can halve the rate of"
+            + " those random reads. Reads from clustered arrays are never verified.";
 
     final Checksums.Verify reads;
 

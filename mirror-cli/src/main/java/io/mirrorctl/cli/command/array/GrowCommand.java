@@ -23,8 +23,8 @@ import picocli.CommandLine.Spec;
     name = "grow",
     description = {
       "Change an array's members, size, bitmap or checksums.",
-      "This counts for all nodes that have the array. An attached device grows within seconds; other"
-          + " NBD clients see a new size when they connect anew."
+      "The change applies to all nodes that use the array. An attached device grows"
+          + " within seconds. Other NBD clients see the new size when they reconnect."
     })
 public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
@@ -32,53 +32,64 @@ public final class GrowCommand extends ArraySubcommand {
   @Option(
       names = "--members",
       paramLabel = "N",
-      description = "How many members it is to have; spares take new roles.")
+      description = "The new number of members. Spares take the new roles.")
   private Integer members;
 
   @Option(
       names = "--size",
       paramLabel = "SIZE",
       description =
-          "Its new size, in bytes or with K, M, G or T; max for as much as the members have room for.")
+          "The new size, or max for all the space on the members. A number without a suffix"
+              + " (K, M, G or T) means bytes, not KiB as in mdadm.")
   private ByteSize size;
 
   @Option(
       names = "--force",
       description =
-          "Also make it smaller: data past the new end is lost. With --bitmap clustered: also"
-              + " on NBD servers that do not promise all nodes the same data.")
+          "Allow the array to shrink, which destroys the data beyond the new end. A shrink"
+              + " that would truncate a recognized file system or partition is still refused. With"
+              + " --bitmap clustered, accept NBD servers that do not guarantee that all nodes see"
+              + " the same data.")
   private boolean force;
 
   @Option(
       names = "--bitmap",
       paramLabel = "KIND",
       description = {
-        "${COMPLETION-CANDIDATES}. With a clustered one several nodes can have the array in use.",
-        "Only while this node alone has it; its NBD clients are disconnected for a moment. If the node"
-            + " dies meanwhile, the array has no bitmap: give the option again."
+        "The new bitmap type: ${COMPLETION-CANDIDATES}. A clustered bitmap lets several"
+            + " nodes use the array concurrently.",
+        "No other node may be using the array, and its NBD clients are disconnected"
+            + " briefly. If the node crashes during the change, the array may have no bitmap;"
+            + " repeat the command."
       })
   private CreateCommand.Bitmap bitmap;
 
   @Option(
       names = "--bitmap-chunk",
       paramLabel = "SIZE",
-      description = "With --bitmap: what one bit stands for, a power of two from 4K to 2G.")
+      description =
+          "With --bitmap, the amount of data that one bit covers, a power of two from 4K to"
+              + " 2G.")
   private ByteSize bitmapChunk;
 
   @Option(
       names = "--nodes",
       paramLabel = "N",
-      description = "With --bitmap clustered: how many nodes can have the array at once, 2 to 256.")
+      description =
+          "With --bitmap clustered, the maximum number of nodes that can use the array"
+              + " concurrently, from 2 to 256.")
   private Integer nodes;
 
   @Option(
       names = "--logical-block-size",
       paramLabel = "N",
       description = {
-        "The fewest bytes that clients can read or write: 512, 1024, 2048 or 4096; or 0, so that the"
-            + " disks' sectors decide. A file system with smaller blocks cannot be mounted then. Linux"
-            + " before 6.19 takes the array only with 0.",
-        "Only while this node alone has the array; its NBD clients are disconnected for a moment."
+        "Set the sector size to 512, 1024, 2048 or 4096 bytes, and record it for Linux"
+            + " too. Partition tables and file systems created for another size may become"
+            + " unusable. Linux before 6.19 cannot assemble such an array. The value 0 removes"
+            + " the record for Linux, and returns to the sector size of the disks if that is"
+            + " smaller.",
+        "No other node may be using the array, and its NBD clients are disconnected" + " briefly."
       })
   private Integer logicalBlock;
 
@@ -86,9 +97,11 @@ public final class GrowCommand extends ArraySubcommand {
       names = "--checksums",
       paramLabel = "on|off",
       description = {
-        "Checksums show the right disk when disks differ. They need a thousandth of each disk after the"
-            + " array's end, and are made in the background, also after each change of --size.",
-        "Both changes work only while this node alone has the array. A change of --bitmap needs them off."
+        "Enable or disable checksums, which identify the correct copy when members"
+            + " differ. They need a thousandth of each disk beyond the end of the array. They"
+            + " are computed in the background, and again after each resize.",
+        "No other node may be using the array while you change this setting or resize an"
+            + " array that has checksums. Disable checksums before you change the bitmap."
       })
   private @Nullable Switch checksums;
 
@@ -100,12 +113,16 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Option(
       names = "--assume-clean",
-      description = "What is new is the same on all disks, so that it need not be copied.")
+      description =
+          "Skip the resync of the added space. Use this option only if that space is"
+              + " identical on all members.")
   private boolean assumeClean;
 
   @Option(
       names = "--wait",
-      description = "Return when everything is copied; with --checksums on, when they are made.")
+      description =
+          "Wait until all data is copied or, with --checksums on, until all checksums are"
+              + " computed.")
   private boolean wait;
 
   @Mixin private DryRunOption dryRun;
