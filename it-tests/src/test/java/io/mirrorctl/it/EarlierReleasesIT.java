@@ -113,6 +113,8 @@ class EarlierReleasesIT {
       ClusterNodes.awaitExport(one);
       NodeProcess two = start(null, "n2", common);
       ClusterNodes.awaitExport(two);
+      MemberFiles.mirrorctl("grow", "m", "--size=8M", "--force", "--socket", two.ready().socket())
+          .run();
       assertThat(two.terminate()).as(two.log()).isZero();
       Tool.of(old.command("grow", "m", "--members=3", "--socket", one.ready().socket())).run();
       assertThat(one.terminate()).as(one.log()).isZero();

@@ -43,9 +43,7 @@ final class ArrayStart {
         place.candidate().eraseLaterOwner();
       }
     }
-    if (cluster.otherSlots().isEmpty()
-        || !saysWritten
-        || Superblocks.needMigration(members.current())) {
+    if (cluster.otherSlots().isEmpty() || !saysWritten) {
       members.change(set -> set);
       leaveTraceWithoutBitmap(parts);
     }

@@ -117,14 +117,10 @@ final class Assembly {
     }
     checkSupported(plan, kind, options.readOnly());
     SectorSize sectorSize =
-        SectorSize.recorded(plan)
-            .orElseGet(() -> SectorSize.infer(plan, kind, traces.last(0), unit(plan)));
-    if (port.isShared() && sectorSize.bytes() < unit(plan)) {
-      // Nodes that already have the array serve the larger size, because all agree on the unit.
-      if (alone && !options.force()) {
-        throw sectorsTooLarge(plan, sectorSize);
-      }
-      sectorSize = SectorSize.of(sectorSize.logicalBlockSize(), unit(plan));
+        SectorSize.recorded(plan).orElseGet(() -> SectorSize.infer(plan, kind, traces.last(0)));
+    // A joining node follows the others, which already serve the larger size.
+    if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
+      throw sectorsTooLarge(plan, sectorSize);
     }
     BitmapHeader header = kind == BitmapKind.NONE ? null : headerOnDisk(plan);
     IntPredicate ours = slot -> alone || slot == port.slot();
@@ -152,7 +148,7 @@ final class Assembly {
             .map(Candidate::disk)
             .toList();
     return ArrayException.refused(
-        "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to change its sector size"
+        "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
             .formatted(size.bytes(), unit(plan), String.join(", ", disks)));
   }
 

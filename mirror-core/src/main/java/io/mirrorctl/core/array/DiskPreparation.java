@@ -160,7 +160,7 @@ final class DiskPreparation {
     }
     if (sector > block) {
       throw ArrayException.failed(
-          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --sector-size 4096 instead"
+          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --logical-block-size 4096 instead"
               .formatted(device.name(), sector, block, parts.name()));
     }
   }

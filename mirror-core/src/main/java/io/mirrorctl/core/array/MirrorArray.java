@@ -115,7 +115,10 @@ public final class MirrorArray implements Closeable {
   /** What assembly found worth saying and is still so, for example which disks are stale. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
-    parts.sectorSize().warning(name()).ifPresent(notices::add);
+    parts
+        .sectorSize()
+        .warning(name(), parts.unit().bytes(), parts.isShared())
+        .ifPresent(notices::add);
     return notices.build();
   }
 

@@ -95,7 +95,7 @@ final class Resizing {
     }
     if (sectors < set.sizeSectors() && !force) {
       throw ArrayException.refused(
-          "shrinking the array from %s to %s loses all data beyond the new end; shrink the file system or partitions on it first, and only then repeat the command with --force"
+          "shrinking the array from %s to %s loses all data beyond the new end; shrink the file system or partitions on it first, and only then repeat the command with --force; a GPT must be repaired with sgdisk -e afterwards"
               .formatted(
                   size(set.sizeSectors() * SectorRange.SECTOR_BYTES),
                   size(sectors * SectorRange.SECTOR_BYTES)));

@@ -6,6 +6,8 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
 import io.mirrorctl.core.format.Trace;
+import java.time.Instant;
+import java.time.temporal.ChronoField;
 import java.util.Comparator;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
@@ -64,23 +66,40 @@ record SectorSize(int bytes, Source source) {
    * because Linux and mdadm store whole seconds. If both have used the array, it keeps 512 bytes.
    *
    * @param trace the latest trace in the array's bitmap
-   * @param memberBytes the largest sector size of the members
    */
-  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, Trace trace, int memberBytes) {
+  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, Trace trace) {
     Superblock freshest = plan.freshest();
-    boolean createdByUs = freshest.ctimeInstant().getNano() != 0;
-    boolean updatedByUs = inSync(plan).anyMatch(own -> own.utimeInstant().getNano() != 0);
+    boolean createdByUs = hasMicroseconds(freshest.ctimeInstant());
+    boolean updatedByUs = inSync(plan).anyMatch(own -> hasMicroseconds(own.utimeInstant()));
     // A trace that is newer than the superblocks comes from a start that never served a client.
     boolean servedBefore =
         trace.isKnown()
             && TimeUnit.MICROSECONDS.toSeconds(trace.number())
                 <= freshest.utimeInstant().getEpochSecond();
     boolean mayHaveServed = freshest.events() > 0 && (createdByUs || updatedByUs || servedBefore);
-    if (memberBytes == SECTOR_BYTES || kind == BitmapKind.CLUSTERED || !mayHaveServed) {
-      return new SectorSize(memberBytes, Source.EXTENSION);
+    boolean clustered = kind == BitmapKind.CLUSTERED;
+    if (!clustered && mayHaveServed && createdByUs && updatedByUs) {
+      return new SectorSize(SECTOR_BYTES, Source.EXTENSION);
     }
-    return new SectorSize(
-        SECTOR_BYTES, createdByUs && updatedByUs ? Source.EXTENSION : Source.UNCERTAIN);
+    boolean degraded = inSync(plan).count() < freshest.raidDisks();
+    // A faulty disk that has been replaced no longer counts, except in a cluster.
+    int memberBytes =
+        plan.placed().stream()
+            .filter(
+                place -> degraded || clustered || !(place.state() instanceof MemberState.Faulty))
+            .mapToInt(place -> place.candidate().device().blockSizes().minimum())
+            .reduce(SECTOR_BYTES, Math::max);
+    if (memberBytes == SECTOR_BYTES) {
+      // A missing member may have larger sectors.
+      return new SectorSize(SECTOR_BYTES, degraded ? Source.UNCERTAIN : Source.EXTENSION);
+    }
+    return clustered || !mayHaveServed
+        ? new SectorSize(memberBytes, Source.EXTENSION)
+        : new SectorSize(SECTOR_BYTES, Source.UNCERTAIN);
+  }
+
+  private static boolean hasMicroseconds(Instant time) {
+    return time.get(ChronoField.MICRO_OF_SECOND) != 0;
   }
 
   private static Stream<Superblock> inSync(AssemblyPlan plan) {
@@ -103,11 +122,21 @@ record SectorSize(int bytes, Source source) {
         source == Source.MD_FIELD ? 0 : bytes, source == Source.UNCERTAIN, expectsChecksums);
   }
 
-  /** Returns a warning for the operator if the size is uncertain. */
-  Optional<String> warning(String array) {
+  /**
+   * Returns a warning if a member has larger sectors that clients see now or may have seen before.
+   */
+  Optional<String> warning(String array, int memberBytes, boolean shared) {
+    if (memberBytes <= bytes) {
+      return Optional.empty();
+    }
+    if (shared) {
+      return Optional.of(
+          "the array records %1$d-byte sectors, but the cluster serves the %2$d-byte sectors of its disks; assemble it from disks with %1$d-byte sectors, or, if its partitions and file systems work, record the new size with the --sector-size option of grow"
+              .formatted(bytes, memberBytes));
+    }
     return source == Source.UNCERTAIN
         ? Optional.of(
-            "the array keeps the %1$d-byte sectors that an earlier release gave it, but Linux may have used it with the larger sectors of its disks; if its partitions and file systems work, confirm the size with mirrorctl grow %2$s --sector-size 512; otherwise specify the sector size of the disks, usually 4096"
+            "the array keeps its %1$d-byte sectors, but Linux may have used it with the larger sectors of its disks; if its partitions and file systems work, confirm the size with mirrorctl grow %2$s --sector-size 512; otherwise specify the sector size of the disks, usually 4096"
                 .formatted(bytes, array))
         : Optional.empty();
   }

@@ -86,15 +86,6 @@ final class Superblocks {
   }
 
   /**
-   * Returns whether a member lacks the extension, or has a creation time that is to be corrected.
-   */
-  static boolean needMigration(MemberSet set) {
-    return set.notFaulty().stream()
-        .map(leg -> leg.member().superblock())
-        .anyMatch(own -> SuperblockExtension.of(own).isEmpty() || own.ctime() != ctime(own, set));
-  }
-
-  /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
    * <p>mdadm refuses to assemble disks whose creation times differ. The correction therefore does

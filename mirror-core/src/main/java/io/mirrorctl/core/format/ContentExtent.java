@@ -29,15 +29,19 @@ public record ContentExtent(String kind, long sectors) {
   /**
    * Returns the extent of the device's contents, or empty if they are not recognized. Metadata that
    * describes more than the whole device is treated as stale.
+   *
+   * @param sectorBytes the sector size that hosts see, which is the unit of an MBR
    */
-  public static Optional<ContentExtent> of(BlockDevice device) throws IOException {
+  public static Optional<ContentExtent> of(BlockDevice device, int sectorBytes) throws IOException {
     var reader = AlignedReader.pastBadSectors(device);
-    int sectorBytes = Math.max(SECTOR_BYTES, device.blockSizes().minimum());
+
     Stream.Builder<ContentExtent> found = Stream.builder();
     found.add(new ContentExtent("file system or LVM volume", VolumeSize.read(reader)));
     found.add(new ContentExtent("last partition", mbrEnd(reader, sectorBytes)));
     for (int block : PartitionTables.LOGICAL_BLOCKS) {
-      found.add(new ContentExtent("last partition", gptEnd(reader, block)));
+      found.add(
+          new ContentExtent(
+              "last partition (with room for the backup GPT)", gptEnd(reader, block)));
     }
     return found
         .build()
@@ -84,7 +88,8 @@ public record ContentExtent(String kind, long sectors) {
         end = Math.max(end, table.getLong(at + GPT_LAST_LBA) + 1);
       }
     }
-    return end * (block / SECTOR_BYTES);
+    long backupBlocks = Math.ceilDiv(tableBytes, block) + 1;
+    return end == 0 ? 0 : (end + backupBlocks) * (block / SECTOR_BYTES);
   }
 
   private static long unsigned(ByteBuffer bytes, int at) {

@@ -72,12 +72,12 @@ class CreationTimeTest {
   }
 
   @Test
-  void aJoiningNodeMigratesARunningArray() throws Exception {
+  void theNextChangeMigratesARunningCluster() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
     try (var cluster = new DiskSharers(disks)) {
       cluster.joinIdle();
       legacy(disks);
-      cluster.joinIdle();
+      cluster.joinIdle().array().members().growSize(2048, true, false);
       assertCtime(disks, SECONDS);
     }
   }

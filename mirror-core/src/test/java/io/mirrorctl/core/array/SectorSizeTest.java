@@ -157,6 +157,21 @@ class SectorSizeTest {
   }
 
   @Test
+  void aSizeInferredWithoutTheLargestMemberIsQuestionedWhenItReturns() throws IOException {
+    List<SimDisk> disks = List.of(new SimDisk("a", DISK_BYTES), new SimDisk("b", DISK_BYTES, 4096));
+    ArrayRig.createArray(BitmapKind.NONE, disks);
+    for (SimDisk disk : disks) {
+      rewrite(disk, s -> s.newLayout(0).utime(SECONDS).events(9));
+    }
+    try (LocalMirror mirror = assemble(ArrayOptions.DEFAULT.withRun(true), disks.subList(0, 1))) {
+      assertThat(mirror.array().notices()).noneMatch(notice -> notice.contains("--sector-size"));
+      mirror.array().members().reAdd(disks.get(1));
+      awaitInSync(mirror);
+    }
+    assertServes(disks, 512, true);
+  }
+
+  @Test
   void clusteringIsRefusedIfItWouldChangeTheSize() throws IOException {
     try (LocalMirror mirror = assemble(copy(create(BitmapKind.NONE, 512), 4096))) {
       refused(
@@ -187,7 +202,7 @@ class SectorSizeTest {
   }
 
   @Test
-  void aClusterAdoptsLargerSectorsOnlyByForce() throws Exception {
+  void aClusterServesLargerSectorsOnlyByForceAndKeepsTheRecord() throws Exception {
     List<SimDisk> disks = copy(create(BitmapKind.CLUSTERED, 512), 4096);
     try (var cluster = new DiskSharers(disks)) {
       var port = new TestNode(cluster, 0, disks);
@@ -198,7 +213,8 @@ class SectorSizeTest {
           () -> Assembly.read("test", disks, ArrayOptions.DEFAULT, port, watch));
       Assembly forced =
           Assembly.read("test", disks, ArrayOptions.DEFAULT.withForce(true), port, watch);
-      assertThat(forced.sectorSize().bytes()).isEqualTo(4096);
+      assertThat(forced.sectorSize().bytes()).isEqualTo(512);
+      assertThat(forced.sectorSize().warning("test", forced.unit(), true)).isPresent();
     }
   }
 }

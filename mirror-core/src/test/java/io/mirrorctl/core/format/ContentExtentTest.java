@@ -17,7 +17,7 @@ class ContentExtentTest {
   private long endInBytes(int sectorBytes) throws IOException {
     try (var disk = new SimDisk("disk", 8 << 20, sectorBytes)) {
       disk.corrupt(0, head.array());
-      return ContentExtent.of(disk).map(extent -> extent.sectors() * 512).orElse(0L);
+      return ContentExtent.of(disk, sectorBytes).map(extent -> extent.sectors() * 512).orElse(0L);
     }
   }
 
@@ -42,9 +42,9 @@ class ContentExtentTest {
 
   @ParameterizedTest
   @ValueSource(ints = {512, 4096})
-  void aGptEndsWithItsLastPartition(int sector) throws IOException {
+  void aGptNeedsRoomForItsBackupAfterTheLastPartition(int sector) throws IOException {
     gpt(sector, 2, 128, 128);
-    assertThat(endInBytes(sector)).isEqualTo(1000L * sector);
+    assertThat(endInBytes(sector)).isEqualTo(1001L * sector + 16384);
   }
 
   @ParameterizedTest

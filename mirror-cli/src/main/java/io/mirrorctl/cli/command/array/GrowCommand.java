@@ -29,6 +29,9 @@ import picocli.CommandLine.Spec;
 public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
+  /** A bare size that shrinks the array by more than this factor is refused even with --force. */
+  private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
+
   @Option(
       names = "--members",
       paramLabel = "N",
@@ -162,7 +165,7 @@ public final class GrowCommand extends ArraySubcommand {
     if (size != null && size.bytes() == 0) {
       throw usage("an array of 0 bytes is none");
     }
-    if (size != null && !force) {
+    if (size != null) {
       checkNoShrinkWithoutUnit(console);
     }
     NodeRequest.Grow grow =
@@ -187,7 +190,7 @@ public final class GrowCommand extends ArraySubcommand {
       return;
     }
     long current = ask(console, new NodeRequest.Detail(array())).sizeBytes();
-    if (size.bytes() < current) {
+    if (size.bytes() < (force ? current / IMPLAUSIBLE_SHRINK_FACTOR : current)) {
       throw new CommandException(
           size.bytes() < MIN_ARRAY_BYTES ? ExitCode.USAGE : ExitCode.PROTECTED,
           "%1$s: --size %2$s means %2$s bytes, and shrinking the array from %3$s to %4$s loses data; if you meant KiB, as in mdadm, use --size %2$sK; if you meant to shrink the array, specify the size with a unit"

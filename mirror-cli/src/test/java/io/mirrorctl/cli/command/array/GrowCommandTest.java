@@ -57,6 +57,7 @@ class GrowCommandTest {
     assertThat(run(4, "grow", "m", "--size", "6000").err())
         .contains("6000 bytes", "--size 6000K")
         .doesNotContain("--force");
+    run(4, "grow", "m", "--size", "6000", "--force");
     assertThat(run(2, "grow", "m", "--size", "2000").err()).contains("--size 2000K");
     run(0, "grow", "m", "--size", "6000K", "--assume-clean");
     assertThat(detail("sizeBytes")).isEqualTo(6000 << 10);

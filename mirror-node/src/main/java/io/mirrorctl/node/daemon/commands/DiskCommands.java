@@ -30,6 +30,7 @@ import java.util.Optional;
 final class DiskCommands {
   private final SlotNames slots;
   private final NodeArrays arrays;
+  private final NodeIscsi iscsi;
   private final ChangesAtStop atStop;
   private final ChecksumChanges checksums;
   private final AnnouncedDisks announcements;
@@ -39,6 +40,7 @@ final class DiskCommands {
       SlotNames slots, NodeArrays arrays, NodeIscsi iscsi, AnnouncedDisks announcements, Env env) {
     this.slots = slots;
     this.arrays = arrays;
+    this.iscsi = iscsi;
     this.atStop = new ChangesAtStop(slots, arrays, iscsi);
     this.checksums = new ChecksumChanges(slots);
     this.announcements = announcements;
@@ -116,22 +118,28 @@ final class DiskCommands {
   }
 
   private String wouldGrow(NodeArray array, NodeRequest.Grow request) throws IOException {
+    boolean recomputesChecksums = checksums.checkResize(array, request);
     if (request.sizeBytes().isPresent()) {
       checkContentsFit(array, sectors(array, request));
     }
     return new DryRuns(arrays).grow(array, request)
-        + (checksums.checkResize(array, request) ? ", and its checksums would be made anew" : "");
+        + (recomputesChecksums ? ", and its checksums would be made anew" : "");
   }
 
   /** Refuses to truncate a recognized file system or partition, even with {@code --force}. */
-  private static void checkContentsFit(NodeArray array, long sectors) throws IOException {
+  private void checkContentsFit(NodeArray array, long sectors) throws IOException {
     if (sectors >= array.status().sizeSectors()) {
       return;
     }
-    Optional<ContentExtent> contents = ContentExtent.of(array.mirror().device());
+    int sectorBytes =
+        iscsi
+            .use(array.uuid())
+            .map(use -> use.lun().blockSize())
+            .orElse(array.mirror().sectorBytes());
+    Optional<ContentExtent> contents = ContentExtent.of(array.mirror().device(), sectorBytes);
     if (contents.isPresent() && contents.get().sectors() > sectors) {
       throw ArrayException.refused(
-          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs --all on the attached array"
+          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs -a on the attached array"
               .formatted(
                   contents.get().kind(), Math.ceilDiv(contents.get().sectors(), 2), sectors / 2));
     }
