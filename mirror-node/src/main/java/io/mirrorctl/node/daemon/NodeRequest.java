@@ -44,6 +44,7 @@ import java.util.OptionalLong;
   @JsonSubTypes.Type(value = NodeRequest.Grow.class, name = "grow"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeBitmap.class, name = "change-bitmap"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeLogicalBlocks.class, name = "change-blocks"),
+  @JsonSubTypes.Type(value = NodeRequest.ChangeSectorSize.class, name = "change-sector-size"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeChecksums.class, name = "change-checksums"),
   @JsonSubTypes.Type(value = NodeRequest.Scrub.class, name = "scrub"),
   @JsonSubTypes.Type(value = NodeRequest.Sync.class, name = "sync"),
@@ -226,6 +227,17 @@ public sealed interface NodeRequest<A> {
    */
   record ChangeLogicalBlocks(String array, int bytes) implements NodeRequest<ArrayDetail> {
     public ChangeLogicalBlocks {
+      ArrayNames.check(array);
+    }
+  }
+
+  /**
+   * Changes or confirms the sector size of an array. Nodes of earlier releases reject this request.
+   *
+   * @param bytes 512, 1024, 2048 or 4096
+   */
+  record ChangeSectorSize(String array, int bytes) implements NodeRequest<ArrayDetail> {
+    public ChangeSectorSize {
       ArrayNames.check(array);
     }
   }
@@ -415,7 +427,8 @@ public sealed interface NodeRequest<A> {
    * Looks whether a change would be refused, and changes nothing; the answer says what it would do.
    *
    * @param change an {@link Add}, {@link ReAdd}, {@link Remove}, {@link Replace}, {@link Grow},
-   *     {@link ChangeBitmap}, {@link ChangeLogicalBlocks}, {@link ChangeChecksums} or {@link Eject}
+   *     {@link ChangeBitmap}, {@link ChangeLogicalBlocks}, {@link ChangeSectorSize}, {@link
+   *     ChangeChecksums} or {@link Eject}
    */
   record DryRun(NodeRequest<?> change) implements NodeRequest<Outcome> {
     public DryRun {
@@ -428,6 +441,7 @@ public sealed interface NodeRequest<A> {
               || change instanceof Grow
               || change instanceof ChangeBitmap
               || change instanceof ChangeLogicalBlocks
+              || change instanceof ChangeSectorSize
               || change instanceof ChangeChecksums
               || change instanceof Eject,
           "only changes of disks, of the size and of the cluster have a dry run");

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -97,6 +98,17 @@ public final class GrowCommand extends ArraySubcommand {
   private Integer logicalBlock;
 
   @Option(
+      names = "--sector-size",
+      paramLabel = "N",
+      description = {
+        "Change or confirm the sector size that clients see: 512, 1024, 2048 or 4096 bytes."
+            + " Partition tables and file systems created for another size may become unusable."
+            + " Unlike --logical-block-size, this option does not lock out older Linux kernels.",
+        "No other node may be using the array, and its NBD clients are disconnected briefly."
+      })
+  private @Nullable Integer sectorSize;
+
+  @Option(
       names = "--checksums",
       paramLabel = "on|off",
       description = {
@@ -140,6 +152,9 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (sectorSize != null) {
+      return changeSectorSize(console, sectorSize);
+    }
     if (checksums != null || verifyReads != null) {
       return changeChecksums(console);
     }
@@ -151,7 +166,7 @@ public final class GrowCommand extends ArraySubcommand {
     }
     if (members == null && size == null) {
       throw usage(
-          "nothing to grow: give --members, --size, --bitmap, --logical-block-size or --checksums");
+          "nothing to grow: give --members, --size, --bitmap, --sector-size, --logical-block-size or --checksums");
     }
     if (bitmapChunk != null || nodes != null) {
       throw usage("--bitmap-chunk and --nodes go with --bitmap");
@@ -227,6 +242,19 @@ public final class GrowCommand extends ArraySubcommand {
     }
     return ArrayReport.outcome(
         console, array, after -> "checksums: " + ArrayReport.checksums(after));
+  }
+
+  private ExitCode changeSectorSize(Console console, int bytes)
+      throws IOException, InterruptedException {
+    if (Stream.of(members, size, bitmap, bitmapChunk, nodes, logicalBlock, checksums, verifyReads)
+            .anyMatch(Objects::nonNull)
+        || assumeClean) {
+      throw usage("--sector-size cannot be combined with other changes");
+    }
+    if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
+      throw usage("--sector-size must be 512, 1024, 2048 or 4096, not %d", bytes);
+    }
+    return change(console, new NodeRequest.ChangeSectorSize(array(), bytes));
   }
 
   private ExitCode changeLogicalBlocks(Console console) throws IOException, InterruptedException {

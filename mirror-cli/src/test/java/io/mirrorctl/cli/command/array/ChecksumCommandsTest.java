@@ -331,7 +331,7 @@ class ChecksumCommandsTest {
       one.done("assemble", "m", a, b);
       two.done("assemble", "m", a, b);
       assertThat(ended(1, one.run("grow", "m", "--checksums", "on", "--dry-run")).err())
-          .contains("these have: n2");
+          .contains("it is running on n2");
       two.done("stop", "m");
       one.done("sync", "m", "--min", "1K", "--max", "1K");
       one.done("grow", "m", "--checksums", "on");
@@ -341,7 +341,7 @@ class ChecksumCommandsTest {
       assertThat(two.done("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
       assertThat(two.done("detail", "m").out()).contains("reads are not verified");
       assertThat(ended(1, one.run("grow", "m", "--size", "4M", "--force", "--dry-run")).err())
-          .contains("these have: n2");
+          .contains("it is running on n2");
       String refusal = ended(1, one.run("grow", "m", "--verify-reads", "cached")).err();
       assertThat(refusal).contains("are not verified");
       one.done("sync", "m", "--max", "max");

@@ -66,6 +66,29 @@ class GrowCommandTest {
   }
 
   @Test
+  void theSectorSizeChangesWithoutTheFieldThatOlderKernelsReject() {
+    run(2, "grow", "m", "--sector-size", "0");
+    run(2, "grow", "m", "--sector-size", "4096", "--size", "max");
+    assertThat(run(0, "grow", "m", "--sector-size", "4096", "--dry-run").out())
+        .contains("4096-byte sectors (currently 512)");
+    run(0, "grow", "m", "--sector-size", "4096");
+    assertThat(detail("logicalBlockBytes")).isZero();
+    run(0, "stop", "m");
+    assertThat(Cli.run("examine", disks.getFirst()).out())
+        .containsPattern("Sector Size *: 4096 bytes");
+  }
+
+  @Test
+  void theSectorSizeAndTheLogicalBlockSizeStayEqual() {
+    run(0, "grow", "m", "--logical-block-size", "4096");
+    run(0, "grow", "m", "--sector-size", "2048");
+    assertThat(detail("logicalBlockBytes")).isEqualTo(2048);
+    run(0, "grow", "m", "--logical-block-size", "0");
+    assertThat(run(0, "grow", "m", "--sector-size", "4096", "--dry-run").out())
+        .contains("(currently 512)");
+  }
+
+  @Test
   void aShrinkNeverTruncatesAFileSystem() throws IOException {
     long before = detail("sizeBytes");
     writeExt4Superblock(4096);

@@ -55,6 +55,25 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
             mirror -> mirror.changeLogicalBlockSizeAtStop(bytes));
   }
 
+  /**
+   * Records the sector size even if it is unchanged, which confirms it. Returns the restarted
+   * array.
+   */
+  NodeArray change(NodeArray array, NodeRequest.ChangeSectorSize request)
+      throws IOException, InterruptedException {
+    int bytes = checked(array, request);
+    return arrays.changeAtStop(
+        array.name(),
+        "its sector size was being changed",
+        mirror -> mirror.changeSectorSizeAtStop(bytes));
+  }
+
+  /** Describes what {@link #change} would do, and fails if that would fail. */
+  String wouldChange(NodeArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+    return "%s would have %d-byte sectors (currently %d), and its clients would be disconnected"
+        .formatted(array.name(), checked(array, request), array.mirror().sectorBytes());
+  }
+
   /** What {@link #change} would do; fails as it would. */
   String wouldChange(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
     int bytes = checked(array, request);
@@ -66,18 +85,34 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
   }
 
   private int checked(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
-    checkAlone(array, "logical blocks");
-    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
-      throw ArrayException.failed( // it would not come back by itself
-          "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
-              .formatted(slots.self()));
-    }
+    checkBlocksCanChange(array);
     array.mirror().checkLogicalBlockSize(request.bytes());
     if (request.bytes() != array.status().logicalBlockBytes()) {
       checkNoLun(array);
       checkNotAttached(array);
     }
     return request.bytes();
+  }
+
+  private int checked(NodeArray array, NodeRequest.ChangeSectorSize request) throws IOException {
+    checkBlocksCanChange(array);
+    array.mirror().checkSectorSize(request.bytes());
+    if (request.bytes() == array.mirror().sectorBytes()) {
+      checkNoInitiators(array);
+    } else {
+      checkNoLun(array);
+      checkNotAttached(array);
+    }
+    return request.bytes();
+  }
+
+  private void checkBlocksCanChange(NodeArray array) throws IOException {
+    checkAlone(array, "logical blocks");
+    if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
+      throw ArrayException.failed( // it would not come back by itself
+          "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
+              .formatted(slots.self()));
+    }
   }
 
   /** What {@link #change} would do; fails as it would. */

@@ -170,6 +170,11 @@ final class DiskCommands {
     return about(request.array(), array -> atStop.change(array, request));
   }
 
+  NodeArray changeSectorSize(NodeRequest.ChangeSectorSize request)
+      throws IOException, InterruptedException {
+    return about(request.array(), array -> atStop.change(array, request));
+  }
+
   NodeArray changeChecksums(NodeRequest.ChangeChecksums request)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
@@ -201,6 +206,8 @@ final class DiskCommands {
       case NodeRequest.Grow r -> about(r.array(), array -> wouldGrow(array, r));
       case NodeRequest.ChangeBitmap r -> about(r.array(), array -> atStop.wouldChange(array, r));
       case NodeRequest.ChangeLogicalBlocks r ->
+          about(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeSectorSize r ->
           about(r.array(), array -> atStop.wouldChange(array, r));
       case NodeRequest.ChangeChecksums r ->
           about(r.array(), array -> checksums.wouldChange(array, r));

@@ -121,6 +121,7 @@ public final class NodeService {
       case NodeRequest.Grow r -> changed(disks.grow(r));
       case NodeRequest.ChangeBitmap r -> detail(disks.changeBitmap(r));
       case NodeRequest.ChangeLogicalBlocks r -> detail(disks.changeLogicalBlocks(r));
+      case NodeRequest.ChangeSectorSize r -> detail(disks.changeSectorSize(r));
       case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
       case NodeRequest.Scrub r -> waits.scrub(r, listener);
       case NodeRequest.Sync r -> sync(r);
