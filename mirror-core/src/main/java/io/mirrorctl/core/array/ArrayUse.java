@@ -1,5 +1,7 @@
 package io.mirrorctl.core.array;
 
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.block.DeviceException;
@@ -15,6 +17,8 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
@@ -172,7 +176,10 @@ final class ArrayUse {
     for (Leg leg : members.current().inSync()) {
       disks.put(leg.member().disk(), leg.member().superblock());
     }
-    cluster.refuseStale(disks, !Absentees.of(plan.placed(), plan.freshest()).numbers().isEmpty());
+    Set<UUID> devices =
+        members.current().legs().stream().map(leg -> leg.member().uuid()).collect(toImmutableSet());
+    boolean membersMissing = !Absentees.of(plan.placed(), plan.freshest()).numbers().isEmpty();
+    cluster.refuseStale(new ClusterPort.AvailableDisks(devices, disks, membersMissing));
   }
 
   /**

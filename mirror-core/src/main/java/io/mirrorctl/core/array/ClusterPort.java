@@ -79,12 +79,9 @@ public interface ClusterPort {
    * Checks the disks from which the first node is about to start the array. Nothing has been
    * written to them yet.
    *
-   * @param disks those that are in sync according to the available superblocks, by name
-   * @param membersMissing whether these superblocks list members that are not available
-   * @throws ArrayException if the cluster knows that all these disks are stale
+   * @throws ArrayException if the cluster knows that none of them is current
    */
-  default void refuseStale(Map<String, Superblock> disks, boolean membersMissing)
-      throws IOException {}
+  default void refuseStale(AvailableDisks disks) throws IOException {}
 
   /** Records in the cluster with which members this node is about to use the array. */
   default void recordStart(InSyncMembers members) throws IOException {}
@@ -323,6 +320,16 @@ public interface ClusterPort {
               .collect(toImmutableMap(Member::uuid, Member::disk)));
     }
   }
+
+  /**
+   * The disks from which an array is about to start.
+   *
+   * @param devices the device UUIDs of all of them
+   * @param inSync those that are in sync according to the available superblocks, by name
+   * @param membersMissing whether these superblocks list members that are not available
+   */
+  record AvailableDisks(
+      Set<UUID> devices, Map<String, Superblock> inSync, boolean membersMissing) {}
 
   /** Something that other nodes must not interfere with. */
   @FunctionalInterface

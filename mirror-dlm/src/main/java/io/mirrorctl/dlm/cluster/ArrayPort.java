@@ -5,10 +5,8 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -113,9 +111,8 @@ final class ArrayPort implements ClusterPort {
   }
 
   @Override
-  public void refuseStale(Map<String, Superblock> disks, boolean membersMissing)
-      throws IOException {
-    registry.refuseStale(disks, membersMissing);
+  public void refuseStale(AvailableDisks disks) throws IOException {
+    registry.refuseStale(disks);
   }
 
   @Override

@@ -4,6 +4,7 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.base.CharMatcher;
 import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Lines;
 import io.mirrorctl.core.format.Superblock;
@@ -29,6 +30,12 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
 
   /** Names appear only in messages, so long ones are truncated to bound the record's size. */
   private static final int MAX_NAME_LENGTH = 1024;
+
+  /**
+   * A crash can leave a member one event behind the others, and a start is recorded one event ahead
+   * of the superblocks.
+   */
+  private static final int MAX_LAG = 2;
 
   private static final String KIND = "mirrorctl-in-sync";
   private static final int VERSION = 1;
@@ -57,13 +64,26 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
   }
 
   /**
+   * Whether a start from these disks would serve old data. If neither the record nor the
+   * superblocks list a missing disk, there is no better disk to wait for, and the superblocks
+   * decide.
+   */
+  boolean forbids(AvailableDisks disks) {
+    boolean complete =
+        !disks.membersMissing() && disks.devices().containsAll(members.disks().keySet());
+    return !complete
+        && disks.inSync().values().stream().allMatch(disk -> isStale(disk, disks.membersMissing()));
+  }
+
+  /**
    * Whether the array has continued without a disk that is in sync according to its superblock.
    *
    * @param membersMissing whether the available superblocks list members that are not available
    */
   boolean isStale(Superblock disk, boolean membersMissing) {
     if (members.disks().containsKey(disk.deviceUuid())) {
-      return false;
+      // A member that lags further was restored from a snapshot or a backup.
+      return disk.events() < members.events() - MAX_LAG;
     }
     // The disk is unchanged since it was dropped. After a forced start from an older disk, its
     // event count can even exceed that of the array.

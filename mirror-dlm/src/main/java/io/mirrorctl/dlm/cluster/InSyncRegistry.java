@@ -1,15 +1,16 @@
 package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.UUID;
@@ -29,35 +30,39 @@ import org.slf4j.LoggerFactory;
 final class InSyncRegistry {
   private static final Logger LOG = LoggerFactory.getLogger(InSyncRegistry.class);
 
+  private static final String KIND = "in-sync";
+
+  private final Store store;
   private final SharedRecords records;
   private final String key;
 
   InSyncRegistry(Lockspace.Node node, UUID array) {
-    this.records = new SharedRecords(node, "in-sync");
+    this.store = node.store();
+    this.records = new SharedRecords(node, KIND);
     this.key = array.toString();
   }
 
   /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
-  void refuseStale(Map<String, Superblock> disks, boolean membersMissing) throws IOException {
+  void refuseStale(AvailableDisks disks) throws IOException {
     Optional<InSyncRecord> known;
     try {
       known = read().map(SharedRecord::text).map(InSyncRecord::decode);
     } catch (IllegalArgumentException e) {
-      if (!membersMissing) {
+      if (!disks.membersMissing()) {
         return;
       }
       throw ArrayException.refused(
           "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
               .formatted(e.getMessage()));
     }
-    if (known.isPresent()
-        && disks.values().stream().allMatch(disk -> known.get().isStale(disk, membersMissing))) {
+    if (known.isPresent() && known.get().forbids(disks)) {
       throw ArrayException.refused(
-          "%s %s stale: the cluster recorded that the array continued on %s; start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
+          "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
               .formatted(
-                  String.join(" and ", disks.keySet()),
-                  disks.size() == 1 ? "is" : "are",
-                  String.join(" and ", known.get().members().disks().values())));
+                  String.join(" and ", disks.inSync().keySet()),
+                  disks.inSync().size() == 1 ? "is" : "are",
+                  String.join(" and ", known.get().members().disks().values()),
+                  known.get().members().events()));
     }
   }
 
@@ -103,7 +108,18 @@ final class InSyncRegistry {
     }
   }
 
+  /** Returns an entry with a damaged header as an empty text, so that it can be replaced. */
   private Optional<SharedRecord> read() throws IOException {
-    return Await.done(records.read(key), "reading the record of in-sync disks");
+    String what = "reading the record of in-sync disks";
+    try {
+      return Await.done(records.read(key), what);
+    } catch (IOException e) {
+      if (e.getCause() instanceof StoreException cause
+          && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
+        return Await.done(store.read("/" + KIND + "/" + key), what)
+            .map(entry -> new SharedRecord("", entry.version()));
+      }
+      throw e;
+    }
   }
 }

@@ -58,7 +58,8 @@ class InSyncRecordTest {
   @ParameterizedTest(name = "{0}")
   @CsvSource({
     "a member, 2, 20, false, true, false",
-    "a member after a crash before its superblock was written, 2, 19, false, true, false",
+    "a member after a crash before its superblock was written, 2, 18, false, true, false",
+    "a member that was restored from a snapshot, 2, 17, false, true, true",
     "a failed disk, 1, 10, false, true, true",
     "a disk that a forced start abandoned, 1, 10, false, false, true",
     "a failed disk that received the last superblock, 1, 20, false, true, true",

@@ -8,25 +8,30 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Store;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
-import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Starts from a subset of the disks, with real files and a real ZooKeeper. */
+@Tag("slow")
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StaleDisksTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final int BLOCK = 4096;
+  private static final long SUPERBLOCK_OFFSET = 4096;
 
   @TempDir Path directory;
   private ClusterRig rig;
@@ -163,15 +168,44 @@ class StaleDisksTest {
   }
 
   @Test
-  void anUnreadableRecordBlocksOnlyStartsWithMissingMembers() throws Exception {
-    String key = node.status().uuid().toString();
+  void aForcedStartThatFailedDoesNotBlockAStartWithAllDisks() throws IOException {
+    continueWithoutA();
+    node.hookMembers((offset, _) -> {
+      if (offset == SUPERBLOCK_OFFSET) {
+        throw new IOException("the disk has failed");
+      }
+    });
+    assertThatThrownBy(() -> node.assemble(RUN.withForce(true), List.of(a)))
+        .isInstanceOf(IOException.class);
+    node.die();
+    node = rig.member(2);
+
+    assertServes(2, ArrayOptions.DEFAULT, a, b);
+  }
+
+  @Test
+  void oneRestoredDiskIsRefusedButACompletelyRestoredArrayStarts() throws IOException {
     node.array().stop();
-    var records = new SharedRecords(node.node().lockspaces(), "in-sync");
-    int version = records.read(key).get().orElseThrow().version();
-    records.put(key, "mirrorctl-in-sync 2\n", OptionalInt.of(version)).get();
+    Path oldA = Files.copy(a, directory.resolve("old-a"));
+    Path oldB = Files.copy(b, directory.resolve("old-b"));
+    assertServes(1, ArrayOptions.DEFAULT, a, b);
+    assertServes(1, ArrayOptions.DEFAULT, a, b);
+
+    assertStale(oldA, a);
+    assertServes(1, ArrayOptions.DEFAULT, oldA, oldB);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", "mirrorctl-record 1 x\nmirrorctl-in-sync 2\n"})
+  void anUnreadableRecordBlocksOnlyStartsWithMissingMembers(String content) throws Exception {
+    String path = "/in-sync/" + node.status().uuid();
+    node.array().stop();
+    Store store = node.node().membership().store();
+    int version = store.read(path).get().orElseThrow().version();
+    store.commit(List.of(new Op.Put(path, Bytes.utf8(content), version))).get();
 
     assertThatThrownBy(() -> node.assemble(RUN, List.of(a)))
-        .hasMessageContainingAll("cannot be read", "version 2", "with all its disks");
+        .hasMessageContainingAll("cannot be read", "with all its disks");
 
     assertServes(1, ArrayOptions.DEFAULT, a, b);
     assertServes(1, RUN, a);

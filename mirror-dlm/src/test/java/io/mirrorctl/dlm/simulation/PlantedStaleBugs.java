@@ -15,7 +15,7 @@ final class PlantedStaleBugs {
               "stale-start",
               "a node starts an array without checking the in-sync record",
               "dlm/cluster/ArrayPort",
-              "registry.refuseStale(disks, membersMissing);",
+              "registry.refuseStale(disks);",
               ""),
           bug(
               "stale-record",
