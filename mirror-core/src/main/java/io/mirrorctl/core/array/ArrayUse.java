@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array;
 
-import static com.google.common.collect.ImmutableSet.toImmutableSet;
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
@@ -17,7 +17,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
@@ -176,10 +175,12 @@ final class ArrayUse {
     for (Leg leg : members.current().inSync()) {
       disks.put(leg.member().disk(), leg.member().superblock());
     }
-    Set<UUID> devices =
-        members.current().legs().stream().map(leg -> leg.member().uuid()).collect(toImmutableSet());
+    Map<UUID, Long> events =
+        members.current().legs().stream()
+            .map(Leg::member)
+            .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
     boolean membersMissing = !Absentees.of(plan.placed(), plan.freshest()).numbers().isEmpty();
-    cluster.refuseStale(new ClusterPort.AvailableDisks(devices, disks, membersMissing));
+    cluster.refuseStale(new ClusterPort.AvailableDisks(events, disks, membersMissing));
   }
 
   /**

@@ -324,12 +324,12 @@ public interface ClusterPort {
   /**
    * The disks from which an array is about to start.
    *
-   * @param devices the device UUIDs of all of them
+   * @param events the event counts of all of them, by device UUID
    * @param inSync those that are in sync according to the available superblocks, by name
    * @param membersMissing whether these superblocks list members that are not available
    */
   record AvailableDisks(
-      Set<UUID> devices, Map<String, Superblock> inSync, boolean membersMissing) {}
+      Map<UUID, Long> events, Map<String, Superblock> inSync, boolean membersMissing) {}
 
   /** Something that other nodes must not interfere with. */
   @FunctionalInterface

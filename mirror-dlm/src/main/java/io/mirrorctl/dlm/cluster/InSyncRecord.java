@@ -64,14 +64,17 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
   }
 
   /**
-   * Whether a start from these disks would serve old data. If neither the record nor the
-   * superblocks list a missing disk, there is no better disk to wait for, and the superblocks
-   * decide.
+   * Whether a start from these disks would serve old data. If no disk is missing and no recorded
+   * member has reached the recorded event count, either the recorded start failed or the whole
+   * array was restored. There is no better disk in that case, so the superblocks decide.
    */
   boolean forbids(AvailableDisks disks) {
-    boolean complete =
-        !disks.membersMissing() && disks.devices().containsAll(members.disks().keySet());
-    return !complete
+    boolean obsolete =
+        !disks.membersMissing()
+            && members.disks().keySet().stream()
+                .map(disks.events()::get)
+                .allMatch(events -> events != null && events < members.events());
+    return !obsolete
         && disks.inSync().values().stream().allMatch(disk -> isStale(disk, disks.membersMissing()));
   }
 

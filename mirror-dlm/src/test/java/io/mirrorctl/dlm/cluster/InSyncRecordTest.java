@@ -4,9 +4,11 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import java.util.Map;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -53,6 +55,15 @@ class InSyncRecordTest {
     }
 
     assertThat(record.dropped()).hasSize(InSyncRecord.MAX_DROPPED).containsKey(new UUID(0, 99));
+  }
+
+  @Test
+  void anAbandonedDiskDoesNotOverrideTheDiskOfAForcedStart() {
+    InSyncRecord record = InSyncRecord.of(only(1, "a", 30)).with(only(2, "b", 15));
+    Superblock a = Superblock.builder().deviceUuid(new UUID(0, 1)).events(30).build();
+    Map<UUID, Long> events = Map.of(a.deviceUuid(), 30L, new UUID(0, 2), 15L);
+
+    assertThat(record.forbids(new AvailableDisks(events, Map.of("a", a), false))).isTrue();
   }
 
   @ParameterizedTest(name = "{0}")
