@@ -175,7 +175,7 @@ class ChecksumCommandsTest {
 
     String mended = failed(advice(failed("check", "m").out(), "check .*")).out();
     assertThat(mended).contains("512 bytes differed and were mended");
-    String left = failed(advice(done("detail", "m").out(), "check .*(?= shows)")).out();
+    String left = failed(advice(done("detail", "m").out(), "check .*(?= lists)")).out();
     done(advice(left, "repair .*"));
     done("check", "m");
 
