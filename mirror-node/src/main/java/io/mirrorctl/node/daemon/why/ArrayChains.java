@@ -70,7 +70,7 @@ final class ArrayChains {
         .by(node.self())
         .since(disk.millis())
         .advising(
-            ("run mirrorctl confirm %s DISK with the disk that has the device UUID %s,"
+            ("run mirrorctl confirm %s DISK, with the disk that has the device UUID %s,"
                     + " or mirrorctl confirm %s --missing if this node cannot reach it")
                 .formatted(array.name(), disk.deviceUuid(), array.name()));
   }
