@@ -326,6 +326,8 @@
             <environmentVariables>
               <!-- file names may hold any character -->
               <LC_ALL>C.UTF-8</LC_ALL>
+              <!-- On Debian, an ordinary user's path lacks programs such as mkfs.ext4. -->
+              <PATH>${env.PATH}:/usr/sbin:/sbin</PATH>
               <MIRRORCTL_JAVA_OPTS>${test.compiler}</MIRRORCTL_JAVA_OPTS>
               <!-- never the state of this host's own nodes -->
               <XDG_STATE_HOME>${project.build.directory}/state/${surefire.forkNumber}</XDG_STATE_HOME>
