@@ -41,7 +41,7 @@ public final class HostNeeds {
 
   /** Requires programs, given by name or absolute path. Include those that the cleanup needs. */
   public static void requirePrograms(String... names) {
-    String path = System.getenv().getOrDefault("PATH", "") ;
+    String path = System.getenv().getOrDefault("PATH", "");
     for (String name : names) {
       require(
           Splitter.on(':')

@@ -5,11 +5,8 @@ import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.nio.file.Path;
-import java.util.LinkedHashMap;
-import java.util.Map;
 import java.util.Optional;
 import java.util.function.Function;
-import org.jspecify.annotations.Nullable;
 
 /** What stands in a configuration file, with its place there. */
 public sealed interface ConfigValue {
@@ -78,20 +75,6 @@ public sealed interface ConfigValue {
       case Items _ -> "a list";
       case Table _ -> "a set of keys";
       case Nothing _ -> "empty";
-    };
-  }
-
-  /** The value without its place: a text, a list, a map, or null. */
-  default @Nullable Object plain() {
-    return switch (this) {
-      case Word word -> word.text();
-      case Items items -> items.values().stream().map(ConfigValue::plain).toList();
-      case Table table -> {
-        Map<String, Object> plain = new LinkedHashMap<>();
-        table.values().forEach((key, value) -> plain.put(key, value.plain()));
-        yield plain;
-      }
-      case Nothing _ -> null;
     };
   }
 

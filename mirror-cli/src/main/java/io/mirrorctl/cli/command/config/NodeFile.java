@@ -15,7 +15,6 @@ import java.nio.file.Path;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
@@ -32,17 +31,15 @@ import picocli.CommandLine.ParseResult;
  * @param scan what it says of disks and arrays
  * @param silentOnOrder the places of the arrays that do not say whether they are coherent, by name
  * @param targets what it says of iSCSI targets
- * @param targetsAsWritten the same as it stands there
  */
 public record NodeFile(
     ImmutableList<Setting> settings,
     ScanConfig scan,
     Map<String, ConfigValue.Place> silentOnOrder,
-    List<WantedTarget> targets,
-    Optional<ConfigValue> targetsAsWritten) {
+    List<WantedTarget> targets) {
   private static final String DISKS = "disks";
   private static final String ARRAYS = "arrays";
-  public static final String TARGETS = "targets";
+  private static final String TARGETS = "targets";
   private static final String UNIX = "unix:";
   private static final String ZOOKEEPER_DIRECTORY = "--embedded-zookeeper";
 
@@ -90,11 +87,7 @@ public record NodeFile(
       }
     }
     return new NodeFile(
-        settings.build(),
-        new ScanConfig(disks, arrays.all()),
-        arrays.silentOnOrder(),
-        targets,
-        Optional.ofNullable(all.values().get(TARGETS)));
+        settings.build(), new ScanConfig(disks, arrays.all()), arrays.silentOnOrder(), targets);
   }
 
   private static OptionSpec option(String key, ConfigValue value, CommandSpec node)

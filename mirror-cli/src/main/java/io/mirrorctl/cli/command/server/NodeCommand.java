@@ -28,9 +28,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import picocli.CommandLine.Command;
@@ -196,9 +194,7 @@ public final class NodeCommand extends DiskSubcommand {
       if (coherent && assemble.isEmpty()) { // else it is meant for those
         file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
       }
-      Map<String, Object> settings = new LinkedHashMap<>(config.settings());
-      file.targetsAsWritten().ifPresent(targets -> settings.put(NodeFile.TARGETS, targets.plain()));
-      return config.withSettings(settings);
+      return config;
     } catch (ParameterException e) {
       throw new ParameterException(e.getCommandLine(), file.withPlace(e.getMessage()), e);
     }
