@@ -23,6 +23,9 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** What messages tell people to type gets them out of the trouble. */
 class AdviceTest {
+  /** Any note except the one that all disks get if the temporary directory is a tmpfs. */
+  private static final String NOTE = "Note(?!.*is stored in memory)";
+
   private static final Pattern COMMAND =
       Pattern.compile("mirrorctl ((?:[a-z-]+)(?: (?:m|/\\S+|--[a-z-]+|[a-z]+|\\d+[KM]?|DISK))+)");
 
@@ -93,7 +96,9 @@ class AdviceTest {
     follow(refused("grow", "m", "--size", "max"), "");
 
     done("grow", "m", "--size", "max", "--assume-clean");
-    assertThat(done("detail", "m").out()).doesNotContain(disks.get(0) + "\n", "Note");
+    assertThat(done("detail", "m").out())
+        .doesNotContain(disks.get(0) + "\n")
+        .doesNotContainPattern(NOTE);
   }
 
   @Test
@@ -145,7 +150,7 @@ class AdviceTest {
 
     done("re-add", "m", disks.get(1), "--wait");
 
-    assertThat(done("detail", "m").out()).doesNotContain("Note");
+    assertThat(done("detail", "m").out()).doesNotContainPattern(NOTE);
   }
 
   @Test
