@@ -573,7 +573,9 @@ class NodeCommandsTest {
     assertThat(rig.run("assemble", "x", other).err()).startsWith("mirrorctl: x: " + other);
     Cli.Run smaller = rig.run("grow", "m", "--size", "1M");
     assertThat(smaller.code()).isEqualTo(4);
-    assertThat(smaller.err()).startsWith("mirrorctl: m: ").contains("loses", "--force does it");
+    assertThat(smaller.err())
+        .startsWith("mirrorctl: m: ")
+        .contains("loses", "repeat the command with --force");
     assertThat(rig.run("grow", "m", "--size", "1T").err())
         .startsWith("mirrorctl: m: 2147483648 sectors do not fit");
     assertThat(rig.run("grow", "m", "--members", "9").code()).isEqualTo(2);
