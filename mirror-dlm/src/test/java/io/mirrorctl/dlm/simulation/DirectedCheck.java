@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The test that detects a planted bug which random runs do not reveal, because a second safeguard
- * masks the bug or because it needs a rare schedule.
+ * The test that detects a planted bug which random runs rarely or never reveal, because a second
+ * safeguard masks the bug or because it needs a rare schedule.
  *
  * @param id the part of the bug's name before the colon
  * @param test {@code package.Class#method}, relative to io.mirrorctl
@@ -71,6 +71,18 @@ record DirectedCheck(String id, String test, String symptom) {
               "path",
               "dlm.simulation.HungDiskLifeTest#anOperatorNeedNotWaitUntilTheNodeFailsItByItself",
               "to be true"),
+          new DirectedCheck(
+              "stopped",
+              "dlm.simulation.HungDiskLifeTest#aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt",
+              "I11"),
+          new DirectedCheck(
+              "kept",
+              "dlm.simulation.HungDiskLifeTest#theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode",
+              "I11"),
+          new DirectedCheck(
+              "left",
+              "dlm.cluster.SharedAtomicWritesTest#aWriteThatItsNodeCouldNotFinishIsFinishedBeforeAnybodySeesIt",
+              "to contain exactly"),
           new DirectedCheck(
               "elsewhere",
               "core.array.ReaderChoiceTest#aSlowReadOfASharedArrayIsNotRedirected",

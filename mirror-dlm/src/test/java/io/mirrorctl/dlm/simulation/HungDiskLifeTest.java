@@ -120,4 +120,49 @@ class HungDiskLifeTest {
     goOnWithout(disk, world.hosts());
     assertThat(failed).isCompleted();
   }
+
+  /** Those writes could reach the disk after its rebuild, and overwrite newer data. */
+  @Test
+  void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt() throws IOException {
+    world.begin();
+    await(() -> serve(world.hosts()));
+    SharedDisk disk = world.disks().getFirst();
+    Host stopping = world.hosts().getFirst();
+    stopping.ways().clog(disk);
+    goOnWithout(disk, world.hosts());
+    stopping.want(false);
+    simulation.run(Duration.ofSeconds(10));
+
+    Host other = world.hosts().getLast();
+    CompletableFuture<Void> reAdd =
+        other
+            .life()
+            .orElseThrow()
+            .ask(() -> {
+              other.array().orElseThrow().array().members().reAdd(disk.name());
+              return null;
+            });
+    await(reAdd::isDone);
+
+    assertThat(reAdd).isCompletedExceptionally();
+  }
+
+  /** One disk must stay. The simulation checks that no membership change overtakes its writes. */
+  @Test
+  void theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode() throws IOException {
+    world.begin();
+    await(() -> serve(world.hosts()));
+    List<SharedDisk> members = world.bitmaps().inSync();
+    for (int i = 0; i < members.size(); i++) {
+      world.hosts().get(i).ways().clog(members.get(i));
+    }
+    simulation.run(Duration.ofSeconds(30));
+
+    for (int i = 0; i < members.size(); i++) {
+      world.hosts().get(i).ways().restore(members.get(i));
+    }
+
+    world.hosts().forEach(Host::beginToServe);
+    await(() -> serve(world.hosts()));
+  }
 }
