@@ -131,6 +131,8 @@ class SharedCopyingTest {
       two.disk(1).breaks(IoFailure.GONE);
       var parked = start(() -> two.write(0, 1, CHUNK));
       awaitThat("the write is parked", () -> cluster.token().waiting() == 1);
+      long dataStart = ArrayRig.dataStart(disks.get(0));
+      awaitThat("its data has reached a disk", () -> disks.get(0).peek(dataStart, 1)[0] == 1);
       finish(start(() -> two.control().suspend(0, List.of(SectorRange.coveringBytes(0, CHUNK)))));
       for (int other : List.of(0, 2)) {
         long data = ArrayRig.dataStart(disks.get(other));

@@ -25,6 +25,7 @@ import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
@@ -227,6 +228,25 @@ class SharedCrashTest {
       assertThat(again.finish()).isTrue();
       assertThat(two.state(1)).isInstanceOf(MemberState.InSync.class);
       assertEqual(disks);
+    }
+  }
+
+  @Test
+  void noRebuildBeginsBeforeTheBitsOfADeadNodeAreKnown() throws Exception {
+    try (DiskSharers cluster = DiskSharers.starting(clustered(2))) {
+      TestNode one = cluster.joinIdle();
+      TestNode dead = cluster.joinIdle();
+      one.fail(1);
+      one.write(0, 1, CHUNK);
+      one.reAdd(1);
+      dead.die("killed");
+      cluster.notice(dead);
+
+      Optional<SyncPass> pass = begin(one);
+      pass.ifPresent(SyncPass::abort);
+      cluster.bury(dead);
+
+      assertThat(pass).as("the rebuild").isEmpty();
     }
   }
 

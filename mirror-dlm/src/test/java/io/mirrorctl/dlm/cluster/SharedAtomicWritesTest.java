@@ -18,6 +18,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -131,9 +132,11 @@ class SharedAtomicWritesTest {
       writeAtomically(dying, AT, 1);
       var half = new CountDownLatch(1);
       var never = new CountDownLatch(1);
-      long target = rig.dataOffset(1) + AT;
+      // Otherwise the resync could complete the write by chance.
+      int reader = memberThatServesReads(rig, second);
+      long target = rig.dataOffset(reader) + AT;
       dying
-          .member(1)
+          .member(reader)
           .hook((offset, length) -> {
             if (offset == target) {
               half.countDown();
@@ -142,8 +145,8 @@ class SharedAtomicWritesTest {
           });
       CompletableFuture<Boolean> _ = begin(() -> writeAtomically(dying, AT, 2));
       assertThat(half.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
-      await().until(() -> rig.onMember(0, AT, 1)[0] == 2);
-      assertThat(rig.onMember(1, AT, 1)[0]).isEqualTo((byte) 1);
+      await().until(() -> rig.onMember(1 - reader, AT, 1)[0] == 2);
+      assertThat(rig.onMember(reader, AT, 1)[0]).isEqualTo((byte) 1);
       var seen = new AtomicReference<byte[]>();
       CompletableFuture<Boolean> read = begin(() -> seen.set(second.read(AT, BYTES)));
       dying.die();
@@ -155,6 +158,19 @@ class SharedAtomicWritesTest {
       assertThat(values(second.read(AT, BYTES))).containsExactly((byte) 3);
       assertThat(values(rig.onMembers(AT, BYTES))).containsExactly((byte) 3);
     }
+  }
+
+  private static int memberThatServesReads(ClusterRig rig, ClusterRig.Node node) throws Exception {
+    var reader = new AtomicInteger();
+    long target = rig.dataOffset(1) + AT;
+    node.member(1)
+        .readHook((offset, _) -> {
+          if (offset == target) {
+            reader.set(1);
+          }
+        });
+    byte[] _ = node.read(AT, BYTES);
+    return reader.get();
   }
 
   /** It can neither finish its write nor take it back, and the others have no trouble. */

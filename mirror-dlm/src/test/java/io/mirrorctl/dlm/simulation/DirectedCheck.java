@@ -49,8 +49,8 @@ record DirectedCheck(String id, String test, String symptom) {
               "bytes["),
           new DirectedCheck(
               "early",
-              "core.array.SharedCrashTest#noMemberIsFilledWhileASlotWaitsForItsTakeover",
-              "InSync"),
+              "core.array.SharedCrashTest#noRebuildBeginsBeforeTheBitsOfADeadNodeAreKnown",
+              "[the rebuild]"),
           new DirectedCheck(
               "deaths",
               "core.array.SharedCrashTest#aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan",
