@@ -34,7 +34,7 @@ class ControlLimitTest {
       }
       Cli.Run refused = rig.run("status");
       assertThat(refused.code()).isEqualTo(1);
-      assertThat(refused.err()).contains("serves 128 commands already").contains("try again");
+      assertThat(refused.err()).contains("limit of 128 commands").contains("try again");
       for (SocketChannel monitor : monitors) {
         monitor.close();
       }

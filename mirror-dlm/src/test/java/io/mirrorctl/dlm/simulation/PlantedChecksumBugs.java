@@ -16,7 +16,7 @@ final class PlantedChecksumBugs {
       List.of(
           bug(
               "C9",
-              "a dead slot's marks are cleared, and not adopted",
+              "a takeover drops the checksum marks of the dead node",
               "core/array/Checksums",
               "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
               "on.keeper().replace(List.of(slot));"),
