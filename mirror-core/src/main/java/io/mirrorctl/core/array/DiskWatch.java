@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -25,12 +26,6 @@ final class DiskWatch {
 
   /** The limit when a waiter must not wait long: the time a sleeping disk needs to wake up. */
   static final long HURRIED_NANOS = TimeUnit.SECONDS.toNanos(10);
-
-  /** A node that keeps others waiting for 35 s is ejected. */
-  private static final long SHARED_NANOS = TimeUnit.SECONDS.toNanos(20);
-
-  /** A connection that only broke is made anew in this time. */
-  private static final long UNREACHABLE_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** Decides about a disk that does not answer. */
   @FunctionalInterface
@@ -61,7 +56,7 @@ final class DiskWatch {
    */
   DiskWatch(Duration limit, boolean shared, Env env) {
     long wanted = limit.isZero() ? Long.MAX_VALUE : limit.toNanos();
-    this.limitNanos = shared ? Math.min(wanted, SHARED_NANOS) : wanted;
+    this.limitNanos = shared ? Math.min(wanted, Timeouts.SLOW_DISK.toNanos()) : wanted;
     this.env = env;
   }
 
@@ -150,7 +145,7 @@ final class DiskWatch {
     Submissions.helpHeldOfProcess();
     for (MemberDevice device : busy) {
       device.pass(passed);
-      if (!closing && device.isUnreachableFor(UNREACHABLE_NANOS)) {
+      if (!closing && device.isUnreachableFor(Timeouts.RECONNECT.toNanos())) {
         whenUnreachable.run();
       }
       Optional<String> cause = device.overdue(limit());

@@ -14,6 +14,7 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.resync.SyncThread;
@@ -55,7 +56,7 @@ final class ArrayJoin {
   private static final String READ_POLICY = "clustered-1";
 
   /** As long as a member's time-out and five seconds. */
-  static final Duration ANSWER_LIMIT = Duration.ofSeconds(35);
+  static final Duration ANSWER_LIMIT = Timeouts.PEER_RESPONSE;
 
   private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
 

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
@@ -13,14 +14,14 @@ import java.time.Duration;
  * @param limit how long a node tries to reach a member before it says that it does not
  */
 public record PathPolicy(boolean leaves, Duration limit) {
-  private static final Duration LIMIT = Duration.ofSeconds(2);
+
   private static final Duration LONGEST = Duration.ofSeconds(10);
 
   /** The array is given up where another node reaches the member. */
-  public static final PathPolicy LEAVE = new PathPolicy(true, LIMIT);
+  public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /** The member is failed on all nodes, as md does. */
-  public static final PathPolicy FAIL = new PathPolicy(false, LIMIT);
+  public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
   /** The limit must leave the asked nodes time for their answer. */
   public PathPolicy {

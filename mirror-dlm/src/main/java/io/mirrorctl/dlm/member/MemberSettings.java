@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.Map;
@@ -92,7 +93,7 @@ public record MemberSettings(
         Collections.emptySortedMap(),
         Heartbeat.DEFAULT,
         Duration.ofSeconds(1),
-        Duration.ofSeconds(35),
+        Timeouts.PEER_RESPONSE,
         Duration.ofSeconds(60),
         Duration.ofSeconds(7),
         Duration.ofSeconds(5));
