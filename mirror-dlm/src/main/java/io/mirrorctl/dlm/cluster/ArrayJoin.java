@@ -73,6 +73,7 @@ final class ArrayJoin {
   private final ArrayLease lease;
   private final ArrayOptions options;
   private final Coherence coherence;
+  private final ClusterNode.Start start;
   private final TakeoverCount deaths = new TakeoverCount();
   private final DiskPaths paths;
   private final IncomingDisks incoming;
@@ -94,7 +95,9 @@ final class ArrayJoin {
       ArrayLease lease,
       ArrayOptions options,
       Coherence coherence,
-      DiskFinder finder) {
+      DiskFinder finder,
+      ClusterNode.Start start) {
+    this.start = start;
     this.node = node;
     this.name = name;
     this.lease = lease;
@@ -297,7 +300,7 @@ final class ArrayJoin {
     var slots = new Slots(lockspace);
     slots.takeOwn();
     var token = new Token(channel.channel(), slots);
-    var registry = new InSyncRegistry(node.lockspaces(), uuid);
+    var registry = new InSyncRegistry(node.lockspaces(), uuid, start);
     var changes = new Changes(token, inbox, paths, registry, node.env(), node::halt);
     var looks = new PathLooks(slots, token, inbox, paths, node.env());
     var turns = new ResyncTurns(lockspace, slots, channel.channel());

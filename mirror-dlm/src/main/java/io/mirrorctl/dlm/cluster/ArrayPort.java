@@ -2,6 +2,12 @@ package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.ClusterPort.Permit;
+import io.mirrorctl.core.array.ClusterPort.RedoUse;
+import io.mirrorctl.core.array.ClusterPort.SetChange;
+import io.mirrorctl.core.array.ClusterPort.Work;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
@@ -117,7 +123,7 @@ final class ArrayPort implements ClusterPort {
 
   @Override
   public void recordStart(InSyncMembers members) throws IOException {
-    registry.record(members);
+    registry.recordStart(members);
   }
 
   @Override

@@ -114,6 +114,15 @@ public final class ClusterNode implements AutoCloseable {
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
+  /**
+   * How the start of an array uses the cluster's record of in-sync disks.
+   *
+   * @param witness stores this node's copy of the record
+   * @param needsProof whether {@link ArrayOptions#run} applies only with a {@link
+   *     DegradedStartProof}, because no operator has asked for it
+   */
+  public record Start(InSyncWitness witness, boolean needsProof) {}
+
   private final MemberSettings settings;
   private final PathPolicy paths;
   private final Env env;
@@ -201,6 +210,7 @@ public final class ClusterNode implements AutoCloseable {
         throw new IOException(result.text());
       }
       node.identify();
+      new JoinLedger(node.lockspaces()).register();
       joined = true;
       return node;
     } finally {
@@ -312,8 +322,24 @@ public final class ClusterNode implements AutoCloseable {
       Coherence coherence,
       DiskFinder finder)
       throws IOException {
+    return assemble(
+        name, devices, options, coherence, finder, new Start(InSyncWitness.NONE, false));
+  }
+
+  /**
+   * Starts an array like the shorter overload, on a node that takes part in automatic degraded
+   * starts.
+   */
+  public ClusterArray assemble(
+      String name,
+      List<? extends BlockDevice> devices,
+      ArrayOptions options,
+      Coherence coherence,
+      DiskFinder finder,
+      Start start)
+      throws IOException {
     var lease = new ArrayLease(gate, self.late());
-    return new ArrayJoin(this, name, devices, lease, options, coherence, finder).run();
+    return new ArrayJoin(this, name, devices, lease, options, coherence, finder, start).run();
   }
 
   /**

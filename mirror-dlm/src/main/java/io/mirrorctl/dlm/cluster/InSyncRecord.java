@@ -11,6 +11,7 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
@@ -19,13 +20,17 @@ import java.util.UUID;
  *
  * <p>The record itself may be out of date: earlier releases and Linux do not update it, and
  * ZooKeeper may have been restored from a backup. It therefore judges a disk only if the disk's
- * event count shows that it has not been re-added since. For the same reason, it never proves that
- * a disk is current.
+ * event count shows that it has not been re-added since. For the same reason, only {@link
+ * DegradedStartProof} can conclude that a disk is current.
  *
  * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
  *     at which it was
+ * @param since the event count from which on the in-sync members have been the same
+ * @param seal the number of joins that the {@link JoinLedger} lacked when the record was last known
+ *     to be complete; empty if it may be incomplete
  */
-record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
+record InSyncRecord(
+    InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
   static final int MAX_DROPPED = 64;
 
   /** Names appear only in messages, so long ones are truncated to bound the record's size. */
@@ -42,7 +47,7 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
 
   /** Returns the first record of an array. */
   static InSyncRecord of(InSyncMembers members) {
-    return new InSyncRecord(members, ImmutableMap.of());
+    return new InSyncRecord(members, ImmutableMap.of(), members.events(), OptionalLong.empty());
   }
 
   /** Returns the record that replaces this one after a membership change. */
@@ -54,13 +59,27 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
         next,
         all.entrySet().stream()
             .skip(Math.max(0, all.size() - MAX_DROPPED))
-            .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue)));
+            .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue)),
+        hasSameDisks(next) ? Math.min(since, next.events()) : next.events(),
+        seal);
+  }
+
+  InSyncRecord withSeal(OptionalLong value) {
+    return new InSyncRecord(members, dropped, since, value);
+  }
+
+  /** Whether a node that last saw these members has witnessed the most recent change. */
+  boolean isConfirmedBy(InSyncMembers copy) {
+    return hasSameDisks(copy) && copy.events() >= since;
+  }
+
+  private boolean hasSameDisks(InSyncMembers other) {
+    return members.disks().keySet().equals(other.disks().keySet());
   }
 
   /** Whether this record has the same event count and the same members, under any names. */
   boolean describes(InSyncMembers other) {
-    return members.events() == other.events()
-        && members.disks().keySet().equals(other.disks().keySet());
+    return members.events() == other.events() && hasSameDisks(other);
   }
 
   /**
@@ -104,6 +123,10 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
     text.line("events", members.events());
     members.disks().forEach((device, name) -> text.line("member", device, printable(name)));
     dropped.forEach((device, events) -> text.line("dropped", device, events));
+    if (since != members.events()) {
+      text.line("extension", "since", since);
+    }
+    seal.ifPresent(joins -> text.line("extension", "seal", joins));
     return text.toString();
   }
 
@@ -113,8 +136,9 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
   }
 
   /**
-   * Parses a record. Later releases may append lines with the key {@code extension}. This release
-   * ignores them and omits them when it replaces the record, because it cannot keep them true.
+   * Parses a record. Later releases may append further lines with the key {@code extension}. This
+   * release ignores them and omits them when it replaces the record, because it cannot keep them
+   * true.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */
@@ -135,10 +159,17 @@ record InSyncRecord(InSyncMembers members, ImmutableMap<UUID, Long> dropped) {
       List<String> words = lines.words("dropped", 2);
       dropped.put(UUID.fromString(words.get(0)), lines.parsed(words.get(1), 0, Long.MAX_VALUE));
     }
+    long since = events;
+    OptionalLong seal = OptionalLong.empty();
     while (lines.at("extension")) {
-      var _ = lines.value("extension");
+      List<String> words = lines.words("extension");
+      switch (words.getFirst()) {
+        case "since" -> since = lines.parsed(words.getLast(), 0, events);
+        case "seal" -> seal = OptionalLong.of(lines.parsed(words.getLast(), 0, Long.MAX_VALUE));
+        default -> {}
+      }
     }
     return new InSyncRecord(
-        new InSyncMembers(events, disks.buildOrThrow()), dropped.buildOrThrow());
+        new InSyncMembers(events, disks.buildOrThrow()), dropped.buildOrThrow(), since, seal);
   }
 }

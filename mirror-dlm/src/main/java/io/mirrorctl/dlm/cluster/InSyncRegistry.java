@@ -4,17 +4,21 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
-import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
 import java.util.UUID;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -32,18 +36,26 @@ final class InSyncRegistry {
 
   private static final String KIND = "in-sync";
 
-  private final Store store;
+  private final Lockspace.Node node;
+  private final UUID array;
+  private final ClusterNode.Start start;
   private final SharedRecords records;
   private final String key;
 
-  InSyncRegistry(Lockspace.Node node, UUID array) {
-    this.store = node.store();
+  InSyncRegistry(Lockspace.Node node, UUID array, ClusterNode.Start start) {
+    this.node = node;
+    this.array = array;
+    this.start = start;
+
     this.records = new SharedRecords(node, KIND);
     this.key = array.toString();
   }
 
   /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
   void refuseStale(AvailableDisks disks) throws IOException {
+    if (start.needsProof() && disks.membersMissing()) {
+      requireProof(disks);
+    }
     Optional<InSyncRecord> known;
     try {
       known = read().map(SharedRecord::text).map(InSyncRecord::decode);
@@ -66,6 +78,38 @@ final class InSyncRegistry {
     }
   }
 
+  private void requireProof(AvailableDisks disks) throws IOException {
+    Set<UUID> current = new DegradedStartProof(node, array, start.witness()).currentDisks();
+    for (Map.Entry<String, Superblock> disk : disks.inSync().entrySet()) {
+      if (!current.contains(disk.getValue().deviceUuid())) {
+        throw ArrayException.refused(
+            "%s is stale according to the cluster's record".formatted(disk.getKey()));
+      }
+    }
+  }
+
+  /** Returns the stored record, unless it is missing or unreadable. */
+  Optional<InSyncRecord> current() throws IOException {
+    return read().flatMap(this::decodeLeniently);
+  }
+
+  /**
+   * Records the members with which this node starts, and seals the record if every member of the
+   * cluster maintains it. The caller holds the token.
+   */
+  void recordStart(InSyncMembers members) throws IOException {
+    record(members);
+    OptionalLong uncounted = new JoinLedger(node).read().uncounted();
+    if (uncounted.isPresent()) {
+      replace(known -> known.map(record -> record.withSeal(uncounted)));
+    }
+  }
+
+  /** Marks the record as possibly incomplete until the next start. This needs no token. */
+  void unseal() throws IOException {
+    replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
+  }
+
   /**
    * Records the members. The caller holds the token. The event count can decrease, for example
    * after a forced start.
@@ -81,14 +125,25 @@ final class InSyncRegistry {
 
   private void update(InSyncMembers members, Predicate<InSyncRecord> isUpToDate)
       throws IOException {
+    replace(known -> {
+      if (known.filter(isUpToDate).isPresent()) {
+        return known;
+      }
+      return Optional.of(known.map(old -> old.with(members)).orElse(InSyncRecord.of(members)));
+    });
+    start.witness().save(array, InSyncRecord.of(members).encode());
+  }
+
+  private void replace(UnaryOperator<Optional<InSyncRecord>> change) throws IOException {
     PutOutcome outcome;
     do {
       Optional<SharedRecord> stored = read();
-      Optional<InSyncRecord> known = stored.flatMap(this::decodeForUpdate);
-      if (known.filter(isUpToDate).isPresent()) {
+      Optional<InSyncRecord> known = stored.flatMap(this::decodeLeniently);
+      Optional<InSyncRecord> changed = change.apply(known);
+      if (changed.equals(known)) {
         return;
       }
-      InSyncRecord next = known.map(old -> old.with(members)).orElse(InSyncRecord.of(members));
+      InSyncRecord next = changed.orElseThrow();
       OptionalInt version = stored.stream().mapToInt(SharedRecord::version).findFirst();
       outcome = Await.done(records.put(key, next.encode(), version), "recording the in-sync disks");
     } while (outcome instanceof PutOutcome.Outdated);
@@ -99,11 +154,11 @@ final class InSyncRegistry {
   }
 
   /** An unreadable record is replaced, because it would mislead any release that can read it. */
-  private Optional<InSyncRecord> decodeForUpdate(SharedRecord stored) {
+  private Optional<InSyncRecord> decodeLeniently(SharedRecord stored) {
     try {
       return Optional.of(InSyncRecord.decode(stored.text()));
     } catch (IllegalArgumentException e) {
-      LOG.warn("replacing the unreadable in-sync record of array {}: {}", key, e.getMessage());
+      LOG.warn("ignoring the unreadable in-sync record of array {}: {}", key, e.getMessage());
       return Optional.empty();
     }
   }
@@ -116,7 +171,7 @@ final class InSyncRegistry {
     } catch (IOException e) {
       if (e.getCause() instanceof StoreException cause
           && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
-        return Await.done(store.read("/" + KIND + "/" + key), what)
+        return Await.done(node.store().read("/" + KIND + "/" + key), what)
             .map(entry -> new SharedRecord("", entry.version()));
       }
       throw e;

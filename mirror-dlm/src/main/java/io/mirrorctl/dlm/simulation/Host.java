@@ -9,7 +9,9 @@ import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.DegradedStartProof;
 import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.dlm.cluster.InSyncWitness;
 import io.mirrorctl.dlm.cluster.LateWrites;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.member.Heartbeat;
@@ -26,6 +28,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
@@ -79,6 +82,8 @@ final class Host {
   private @Nullable SharedDisk onlyDisk;
 
   private @Nullable String refusal;
+  private final InSyncWitness witness = new MemoryWitness();
+  private boolean needsProof;
 
   Host(int number, World world) {
     this.number = number;
@@ -148,6 +153,16 @@ final class Host {
   void restartWithOnly(SharedDisk disk) {
     restart();
     onlyDisk = disk;
+  }
+
+  /** Makes further starts automatic ones, which need a {@link DegradedStartProof}. */
+  void requireProof() {
+    needsProof = true;
+  }
+
+  /** Returns the current incarnation's view of that proof. */
+  DegradedStartProof proof(UUID array) {
+    return new DegradedStartProof(life.orElseThrow().node.lockspaces(), array, witness);
   }
 
   /** Returns why the current process last refused to start the array from its disks. */
@@ -365,7 +380,8 @@ final class Host {
                     .withRun(runs || onlyDisk != null)
                     .withDiskTimeout(Duration.ofMillis(world.profile().pace().diskTimeoutMillis())),
                 world.profile().coherence(),
-                this::find);
+                this::find,
+                new ClusterNode.Start(witness, needsProof));
         world.trace().say("%s has the array in use, slot %d", Host.this, taken.slot());
         world.checksums().ifPresent(check -> check.watch(Host.this, taken));
         array = Optional.of(taken);

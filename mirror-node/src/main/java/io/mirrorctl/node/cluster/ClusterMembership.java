@@ -7,7 +7,6 @@ import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.LateWrites;
 import io.mirrorctl.dlm.lock.LockTable;
-import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.PastLives;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -395,12 +394,12 @@ public final class ClusterMembership implements Closeable {
    * @throws CommandException if the node is not in the cluster now, saying why
    */
   public Operations operations() throws CommandException {
-    Membership membership = node().membership();
+    ClusterNode self = node();
     return new Operations(
         config.cluster(),
-        membership,
+        self,
         incarnations.names(),
-        incarnations.farewell(membership.store()));
+        incarnations.farewell(self.membership().store()));
   }
 
   /**

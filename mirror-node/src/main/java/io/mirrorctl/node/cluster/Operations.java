@@ -1,6 +1,9 @@
 package io.mirrorctl.node.cluster;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.DegradedStartProof;
+import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.Membership.Wait;
@@ -17,12 +20,14 @@ public final class Operations {
 
   private final String cluster;
   private final Membership membership;
+  private final Lockspace.Node records;
   private final NodeNames names;
   private final Farewell farewell;
 
-  Operations(String cluster, Membership membership, NodeNames names, Farewell farewell) {
+  Operations(String cluster, ClusterNode self, NodeNames names, Farewell farewell) {
     this.cluster = cluster;
-    this.membership = membership;
+    this.membership = self.membership();
+    this.records = self.lockspaces();
     this.names = names;
     this.farewell = farewell;
   }
@@ -37,6 +42,9 @@ public final class Operations {
   public String eject(String named, boolean fenced) throws IOException {
     int number = number(named);
     Optional<Incarnation> victim = present(number);
+    if (victim.isEmpty()) {
+      DegradedStartProof.retire(records, number);
+    }
     if (victim.isEmpty() && farewell.giveUp(number)) {
       return "node %s died, and is not expected back any more; it can still join again"
           .formatted(names.of(number));

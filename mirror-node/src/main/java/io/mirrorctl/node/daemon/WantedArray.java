@@ -15,6 +15,8 @@ import java.util.UUID;
  * @param run start it although members are missing; when the node starts, it waits for them first
  * @param readOnly write nothing at all to its disks
  * @param coherent order the requests of different nodes
+ * @param requiresAllDisks never start it automatically while members are missing, even if the
+ *     cluster proves that the available disks are current
  */
 public record WantedArray(
     String name,
@@ -22,7 +24,19 @@ public record WantedArray(
     Optional<UUID> uuid,
     boolean run,
     boolean readOnly,
-    boolean coherent) {
+    boolean coherent,
+    boolean requiresAllDisks) {
+
+  /** Creates an entry that allows a degraded start which the cluster proves to be safe. */
+  public WantedArray(
+      String name,
+      List<String> disks,
+      Optional<UUID> uuid,
+      boolean run,
+      boolean readOnly,
+      boolean coherent) {
+    this(name, disks, uuid, run, readOnly, coherent, false);
+  }
 
   public WantedArray {
     ArrayNames.check(name);

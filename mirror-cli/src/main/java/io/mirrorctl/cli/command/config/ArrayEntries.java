@@ -35,7 +35,8 @@ public final class ArrayEntries {
             + " and on all block devices of the host."),
     RUN(
         "`true`: start the array although members are missing. When the node starts, it waits 30 s"
-            + " for them."),
+            + " for them. `false`: always wait for all members. By default, a shared array starts"
+            + " degraded after 30 s if the cluster proves that the available disks are current."),
     READONLY("`true`: write nothing at all to the disks."),
     COHERENT(
         "`true`: requests of different nodes to one block are ordered. Must be the same on all nodes."
@@ -95,7 +96,7 @@ public final class ArrayEntries {
     Optional<String> name = Optional.empty();
     Optional<UUID> uuid = Optional.empty();
     List<String> disks = List.of();
-    boolean run = false;
+    Optional<Boolean> run = Optional.empty();
     boolean readOnly = false;
     boolean coherent = false;
     for (Map.Entry<String, ConfigValue> entry : table.values().entrySet()) {
@@ -105,7 +106,7 @@ public final class ArrayEntries {
         case NAME -> name = Optional.of(name(key, value));
         case UUID -> uuid = Optional.of(uuid(key, value));
         case DISKS -> disks = disks(key, value, ArrayEntries::disk);
-        case RUN -> run = value.flag(key);
+        case RUN -> run = Optional.of(value.flag(key));
         case READONLY -> readOnly = value.flag(key);
         case COHERENT -> coherent = value.flag(key);
       }
@@ -122,7 +123,9 @@ public final class ArrayEntries {
     if (!table.values().containsKey(Key.COHERENT.toString())) {
       silent.put(name.get(), places.get(name.get()));
     }
-    arrays.add(new WantedArray(name.get(), disks, uuid, run, readOnly, coherent));
+    arrays.add(
+        new WantedArray(
+            name.get(), disks, uuid, run.orElse(false), readOnly, coherent, !run.orElse(true)));
   }
 
   private Key key(String name, ConfigValue value) throws CommandException {

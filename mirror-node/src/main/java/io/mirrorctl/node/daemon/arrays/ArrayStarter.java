@@ -51,6 +51,7 @@ public final class ArrayStarter {
   private final Disks disks;
   private final Optional<ClusterMembership> membership;
   private final AnnouncedDisks announcements;
+  private final DegradedStarts degraded;
   private final Env env;
 
   /** Disks that somebody forced into a shared array: an array comes back with them by itself. */
@@ -69,7 +70,9 @@ public final class ArrayStarter {
       Disks disks,
       Optional<ClusterMembership> membership,
       AnnouncedDisks announcements,
+      DegradedStarts degraded,
       Env env) {
+    this.degraded = degraded;
     this.node = node;
     this.diskTimeout = diskTimeout;
     this.disks = disks;
@@ -83,13 +86,17 @@ public final class ArrayStarter {
    *
    * @param notices gets what people should know about disks that could not be opened
    */
-  Mirror start(NodeRequest.Assemble request, List<String> notices) throws IOException {
+  Mirror start(NodeRequest.Assemble request, StartMode mode, List<String> notices)
+      throws IOException {
     try {
       if (membership.isPresent()) {
         ArrayIdentity identity = identity(request);
         if (identity.kind() == BitmapKind.CLUSTERED) {
-          return share(request, notices, identity, membership.get());
+          return share(request, mode, notices, identity, membership.get());
         }
+      }
+      if (mode == StartMode.PROVEN_DEGRADED) {
+        throw ArrayException.refused("the array is no longer clustered");
       }
       if (request.coherent()) {
         throw new CommandException(
@@ -166,6 +173,7 @@ public final class ArrayStarter {
 
   private Mirror share(
       NodeRequest.Assemble request,
+      StartMode mode,
       List<String> notices,
       ArrayIdentity identity,
       ClusterMembership in)
@@ -188,7 +196,8 @@ public final class ArrayStarter {
         announced ->
             announcements.find(
                 announced, // the adding node has checked the server that it names
-                disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)));
+                disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
+        new ClusterNode.Start(degraded.witness(), mode == StartMode.PROVEN_DEGRADED));
   }
 
   /** Opens only what all nodes see in the same way. */
@@ -249,6 +258,10 @@ public final class ArrayStarter {
   /** The search for other arrays of the same names in the node's cluster, if it has one. */
   Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
     return membership.map(in -> new Namesakes(in, arrays, env));
+  }
+
+  DegradedStarts degradedStarts() {
+    return degraded;
   }
 
   /** All members that are in use. */

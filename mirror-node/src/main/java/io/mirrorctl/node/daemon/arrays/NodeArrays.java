@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.PathLost;
+import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -193,6 +194,38 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
+  /**
+   * Starts a shared array without its missing members, if {@link DegradedStarts} allows that now.
+   *
+   * @param unwanted checked when no other start or stop can intervene
+   * @return whether the array has started
+   */
+  boolean startDegraded(
+      NodeRequest.Assemble asked, UUID uuid, long sinceMillis, BooleanSupplier unwanted)
+      throws IOException {
+    if (asked.readOnly() || !starter.degradedStarts().isDue(asked.array(), uuid, sinceMillis)) {
+      return false;
+    }
+    var degraded =
+        new NodeRequest.Assemble(
+            asked.array(), asked.disks(), true, false, false, asked.coherent());
+    lock.lock();
+    try {
+      if (ended || runs(asked.array()) || unwanted.getAsBoolean()) {
+        return false;
+      }
+      NodeArray _ = start(asked, degraded, Optional.of(uuid), StartMode.PROVEN_DEGRADED);
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Records that an operator has stopped an array for which this node was waiting. */
+  void abandoned(UUID uuid) {
+    starter.degradedStarts().stoppedByOperator(uuid, false);
+  }
+
   /** Refuses a name that an array of this node has. */
   public void checkFree(String name) throws ArrayException {
     if (running.containsKey(name) || away.containsKey(name)) {
@@ -210,6 +243,12 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private NodeArray start(
       NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted)
       throws IOException {
+    return start(asked, now, wanted, StartMode.AS_REQUESTED);
+  }
+
+  private NodeArray start(
+      NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted, StartMode mode)
+      throws IOException {
     Set<String> renamed =
         all().stream().filter(one -> !one.isCalledSoOnDisk()).map(NodeArray::name).collect(toSet());
     ArrayDecision chosen = catalog.decide(now, wanted, renamed);
@@ -219,7 +258,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       }
     }
     List<String> notices = new ArrayList<>(chosen.notices());
-    Mirror mirror = starter.start(chosen.request(), notices);
+    Mirror mirror = starter.start(chosen.request(), mode, notices);
     NodeArray array = offer(asked, mirror, notices);
     away.remove(array.name());
     events.tell(Events.assembled(events.now(), array.name()));
@@ -310,7 +349,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    */
   private boolean bringBack(AwayArray gone, BooleanSupplier unwanted) throws IOException {
     Reassembly back = gone.reassembly(env.millis());
-    NodeRequest.Assemble now = back.now(catalog.search()); // may take long
+    NodeRequest.Assemble now;
+    try {
+      now = back.now(catalog.search()); // may take long
+    } catch (IOException incomplete) {
+      bringBackDegraded(gone, unwanted, incomplete);
+      return true;
+    }
     lock.lock();
     try {
       if (ended || unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()))) {
@@ -321,6 +366,20 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     } finally {
       lock.unlock();
     }
+  }
+
+  private void bringBackDegraded(AwayArray gone, BooleanSupplier unwanted, IOException incomplete)
+      throws IOException {
+    Reassembly back = gone.reassembly();
+    BooleanSupplier obsolete = () -> unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()));
+    try {
+      if (startDegraded(back.request(), back.array(), gone.sinceMillis(), obsolete)) {
+        return;
+      }
+    } catch (IOException e) {
+      throw new IOException(DegradedStarts.explain(incomplete.getMessage(), e), e);
+    }
+    throw incomplete;
   }
 
   /** A clearer refusal than that the disk is in use by somebody. */
@@ -368,14 +427,26 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      if (away.remove(name) != null) {
+      AwayArray gone = away.remove(name);
+      if (gone != null) {
+        abandoned(gone.reassembly().array());
         return;
       }
       NodeArray array = find(name);
       array.aboutToStop();
       exports.remove(name);
       running.remove(name);
-      array.stop();
+      boolean last =
+          array
+              .shared()
+              .filter(
+                  shared -> shared.lockspace().view().slotsIn(SlotState.Member.class).size() <= 1)
+              .isPresent();
+      try {
+        array.stop();
+      } finally {
+        starter.degradedStarts().stoppedByOperator(array.uuid(), last);
+      }
       namesakes.ifPresent(Namesakes::changed);
     } finally {
       lock.unlock();

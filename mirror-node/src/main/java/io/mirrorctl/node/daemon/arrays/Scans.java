@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.ScanResult;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
+import io.mirrorctl.node.daemon.disks.LastDisks;
 import io.mirrorctl.node.daemon.disks.ScanDecision;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -32,21 +33,20 @@ import java.util.stream.Stream;
 /**
  * Takes the configured arrays into use: when the node starts, when it is asked to, and, for those
  * whose disks were not there when it started, as soon as they are: tried after 1 s, then after
- * pauses that grow to 4 s, and later to 30 s.
+ * pauses that grow to 4 s, and later to 10 s.
  *
  * <p>Disks can come up after the node does. So an array that may start without some of its disks
- * does so only when the node has waited 30 s for them: a disk left out at once would need a re-add
- * by hand.
+ * does so only when the node has waited 30 s for them. See also {@link DegradedStarts}.
  *
  * <p>Threading: any thread; one scan at a time.
  */
 public final class Scans {
   private static final System.Logger LOG = System.getLogger(Scans.class.getName());
   private static final long FIRST_PAUSE_MILLIS = 1_000;
-  private static final long LONGEST_PAUSE_MILLIS = 30_000;
+  private static final long LONGEST_PAUSE_MILLIS = 10_000;
 
   /** For so long after its start the node expects disks to come up. */
-  private static final long DISKS_MILLIS = 30_000;
+  private static final long DISKS_MILLIS = DegradedStarts.GRACE_PERIOD.toMillis();
 
   private static final long LONGEST_PAUSE_FOR_DISKS_MILLIS = 4_000;
 
@@ -265,14 +265,36 @@ public final class Scans {
         } catch (IOException e) {
           String reason = Strings.nullToEmpty(e.getMessage());
           String about = choice.name() + ": ";
-          yield entry(
-              choice.name(),
-              choice.uuid(),
-              ScanResult.Outcome.FAILED,
+          yield startDegraded(
+              choice,
+              request,
               reason.startsWith(about) ? reason.substring(about.length()) : reason);
         }
       }
     };
+  }
+
+  /** Retries an awaited array that has just failed to start for this reason. */
+  private ScanResult.Entry startDegraded(
+      ScanDecision choice, NodeRequest.Assemble request, String reason) {
+    String name = choice.name();
+    Optional<UUID> uuid = choice.uuid().or(() -> lastUuid(name));
+    Missing waited = missing.get(name);
+    try {
+      return waited != null
+              && uuid.isPresent()
+              && !request.run()
+              && arrays.startDegraded(request, uuid.get(), sinceMillis, () -> waited.unwanted)
+          ? entry(name, uuid, ScanResult.Outcome.ASSEMBLED, null)
+          : entry(name, choice.uuid(), ScanResult.Outcome.FAILED, reason);
+    } catch (IOException e) {
+      return entry(
+          name, choice.uuid(), ScanResult.Outcome.FAILED, DegradedStarts.explain(reason, e));
+    }
+  }
+
+  private Optional<UUID> lastUuid(String name) {
+    return catalog.last().of(name).map(LastDisks.Last::array);
   }
 
   private static ScanResult.Entry entry(
@@ -313,6 +335,10 @@ public final class Scans {
     if (waited != null) {
       waited.unwanted = true;
     }
-    return waited != null && !arrays.runs(array);
+    boolean abandoned = waited != null && !arrays.runs(array);
+    if (abandoned) {
+      lastUuid(array).ifPresent(arrays::abandoned);
+    }
+    return abandoned;
   }
 }

@@ -98,7 +98,9 @@ record PresentConfig(
   /** That an array was started without a disk once is no reason to do so again. */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
-    return new WantedArray(array.array(), disks, uuid, run, array.readOnly(), array.coherent());
+    boolean all = configured(array.array()).filter(WantedArray::requiresAllDisks).isPresent();
+    return new WantedArray(
+        array.array(), disks, uuid, run, array.readOnly(), array.coherent(), all);
   }
 
   private Optional<WantedArray> configured(String name) {
@@ -126,6 +128,9 @@ record PresentConfig(
     entry.put("readonly", array.readOnly());
     entry.put("run", array.run());
     entry.values().removeIf(Boolean.FALSE::equals);
+    if (array.requiresAllDisks()) {
+      entry.put("run", false);
+    }
     return entry;
   }
 }

@@ -22,6 +22,7 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
+import io.mirrorctl.node.daemon.arrays.DegradedStarts;
 import io.mirrorctl.node.daemon.arrays.LastingDevice;
 import io.mirrorctl.node.daemon.arrays.NextStart;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
@@ -105,7 +106,13 @@ public final class Node implements Closeable {
     var announcements = new AnnouncedDisks(disks, search, events, env);
     var starter =
         new ArrayStarter(
-            config.name(), config.diskTimeout(), disks, membership, announcements, env);
+            config.name(),
+            config.diskTimeout(),
+            disks,
+            membership,
+            announcements,
+            new DegradedStarts(config.scan(), membership, env),
+            env);
     var next = new NextStart(startup, last, events, env);
     this.arrays = new NodeArrays(exports, starter, catalog, next, events, env);
     var looker =

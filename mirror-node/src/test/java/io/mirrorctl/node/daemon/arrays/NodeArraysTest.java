@@ -39,7 +39,14 @@ class NodeArraysTest {
     var last = new LastDisks(Optional.empty());
     return new NodeArrays(
         exports,
-        new ArrayStarter("n1", Duration.ofSeconds(30), disks, Optional.empty(), announced, env),
+        new ArrayStarter(
+            "n1",
+            Duration.ofSeconds(30),
+            disks,
+            Optional.empty(),
+            announced,
+            new DegradedStarts(ScanConfig.NONE, Optional.empty(), env),
+            env),
         new DiskCatalog(search, startup, last, List::of),
         new NextStart(startup, last, events, env),
         events,

@@ -1,0 +1,22 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.dlm.cluster.InSyncWitness;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/** The copies of in-sync records on a simulated host. They survive crashes of its node. */
+final class MemoryWitness implements InSyncWitness {
+  private final Map<UUID, String> copies = new HashMap<>();
+
+  @Override
+  public void save(UUID array, String copy) {
+    copies.put(array, copy);
+  }
+
+  @Override
+  public Optional<String> load(UUID array) {
+    return Optional.ofNullable(copies.get(array));
+  }
+}

@@ -1,0 +1,65 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Removes each guard of an automatic degraded start. */
+@Tag("slow")
+@ExtendWith(Silent.class)
+class PlantedDegradedStartBugsTest {
+  static Stream<Arguments> bugs() {
+    return Stream.of(
+        Arguments.of(
+            PlantedBug.of(
+                "proof-skipped: an automatic start needs no proof",
+                "dlm/cluster/InSyncRegistry",
+                "requireProof(disks);",
+                ""),
+            "anArrayThatAnOperatorStoppedIsRefused",
+            "\"started\""),
+        Arguments.of(
+            PlantedBug.of(
+                "proof-minority: one node may confirm the record",
+                "dlm/cluster/DegradedStartProof",
+                "2 * confirmations <= joins.voters().size()",
+                "confirmations == 0"),
+            "aMinorityCannotRuleOutARestoredBackup",
+            "I5:"),
+        Arguments.of(
+            PlantedBug.of(
+                "proof-old-votes: votes of dead nodes count",
+                "dlm/cluster/DegradedStartProof",
+                "|| !node.standing().view().contains(incarnation)",
+                ""),
+            "votesInABackupDoNotCount",
+            "I5:"),
+        Arguments.of(
+            PlantedBug.of(
+                "proof-veto: a later state is outvoted",
+                "dlm/cluster/DegradedStartProof",
+                "vote.get().events() > record.members().events()",
+                "false"),
+            "oneNodeWithALaterStateOverrulesTheMajority",
+            "I5:"),
+        Arguments.of(
+            PlantedBug.of(
+                "proof-release: joins by earlier releases are ignored",
+                "dlm/cluster/DegradedStartProof",
+                "!joins.uncounted().equals(record.seal())",
+                "false"),
+            "aJoinByAnEarlierReleaseVoidsTheProof",
+            "\"started\""));
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void isFound(PlantedBug bug, String schedule, String symptom) throws Exception {
+    bug.assertFoundBy("dlm.simulation.DegradedStartTest#" + schedule, symptom);
+  }
+}
