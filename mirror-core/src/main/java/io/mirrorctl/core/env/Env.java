@@ -47,11 +47,23 @@ public record Env(
 
   private static final Executor IO =
       Executors.newCachedThreadPool(
-          Thread.ofPlatform().name("mirror-io-", 0).daemon(true).factory());
+          Thread.ofPlatform()
+              .name("mirror-io-", 0)
+              .daemon(true)
+              .uncaughtExceptionHandler(Env::report)
+              .factory());
 
   private static final ScheduledExecutorService TIMER =
-      Executors.newSingleThreadScheduledExecutor(
-          Thread.ofPlatform().name("mirror-timer").daemon(true).factory());
+      new ReportingTimer(
+          Thread.ofPlatform()
+              .name("mirror-timer")
+              .daemon(true)
+              .uncaughtExceptionHandler(Env::report)
+              .factory());
+
+  private static void report(Thread thread, Throwable failure) {
+    LOG.log(Level.ERROR, "a background task failed on thread " + thread.getName(), failure);
+  }
 
   /** With loops on threads of their own. */
   public Env(

@@ -88,7 +88,7 @@ final class Inbox implements MessageListener {
     this.paths = paths;
     this.incoming = incoming;
     this.halt = halt;
-    sequence = MoreExecutors.newSequentialExecutor(env.io());
+    sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /** The array is assembled. */

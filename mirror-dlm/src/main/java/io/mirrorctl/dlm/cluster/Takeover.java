@@ -64,7 +64,7 @@ final class Takeover {
     this.inbox = inbox;
     this.fence = fence;
     this.env = env;
-    this.sequence = MoreExecutors.newSequentialExecutor(env.io());
+    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
   /** There may be something to put right. Returns at once. */
@@ -115,6 +115,9 @@ final class Takeover {
         if (inbox.control().isPresent()) {
           tryAgain(Optional.ofNullable(e.getMessage()));
         }
+      } catch (RuntimeException | Error e) {
+        tryAgain(Optional.of(e.toString()));
+        throw e;
       }
     } finally {
       lock.unlock();

@@ -86,7 +86,7 @@ public final class ClusterMembership implements Closeable {
     this.config = config;
     this.env = env;
     this.events = events;
-    this.sequence = MoreExecutors.newSequentialExecutor(env.io());
+    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
     this.embedded = embedded;
     this.place = new Place.Out("it has not joined yet", env.millis());
     this.servers =

@@ -265,7 +265,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     array
         .shared()
         .ifPresent(shared -> {
-          var _ = shared.lost().thenAcceptAsync(why -> lost(array, why), env::ioWhenPossible);
+          var _ = shared.lost().thenAccept(why -> env.ioWhenPossible(() -> lost(array, why)));
           namesakes.ifPresent(Namesakes::changed);
         });
     return array;
