@@ -1,13 +1,17 @@
 package io.mirrorctl.cli.command.server;
 
+import com.google.common.base.Throwables;
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -21,6 +25,8 @@ import java.util.concurrent.TimeoutException;
  * that has to wait for other nodes it may be in vain, so it has a limit.
  */
 final class NodeLife {
+  private static final System.Logger LOG = System.getLogger(NodeLife.class.getName());
+  private static final Duration RETRY_PAUSE = Duration.ofMillis(500);
   private static final long LONGEST_START_SECONDS = 30;
 
   private final Console console;
@@ -33,7 +39,7 @@ final class NodeLife {
 
   Node start(NodeConfig config) throws IOException, InterruptedException {
     try {
-      Node started = Node.start(config, Env.system(), () -> ending);
+      Node started = startWhenZooKeeperIsUp(config);
       node.complete(started);
       return started;
     } catch (IOException | RuntimeException | Error e) {
@@ -45,6 +51,28 @@ final class NodeLife {
     } finally {
       node.cancel(false); // does nothing after a start that succeeded
     }
+  }
+
+  /** Hosts boot in any order, so ZooKeeper may come up long after this node. */
+  private Node startWhenZooKeeperIsUp(NodeConfig config) throws IOException, InterruptedException {
+    Env env = Env.system();
+    while (true) {
+      try {
+        return Node.start(config, env, () -> ending);
+      } catch (IOException e) {
+        if (ending || Throwables.getCausalChain(e).stream().noneMatch(NodeLife::isOutage)) {
+          throw e;
+        }
+        LOG.log(Level.WARNING, "{0}. The node keeps trying", e.getMessage());
+        env.sleep(RETRY_PAUSE);
+      }
+    }
+  }
+
+  private static boolean isOutage(Throwable failure) {
+    return failure instanceof StoreException e
+        && (e.kind() == StoreException.Kind.UNREACHABLE
+            || e.kind() == StoreException.Kind.NO_QUORUM);
   }
 
   /** Called when the process is about to end: by a signal, or because the node did not start. */

@@ -6,6 +6,7 @@ import static java.util.stream.Collectors.joining;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.disks.DiskSearch.Found;
 import io.mirrorctl.node.daemon.disks.DiskSearch.Sight;
 import java.util.Collection;
@@ -240,9 +241,24 @@ record FoundDisks(ImmutableList<Found> list) {
     FoundDisks all = plus(others);
     // where a disk of the array had a link in /dev/disk, the others were found by theirs
     List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
-    return others
-        .filter(all::isOnlyOne)
-        .filter(found -> links.isEmpty() || found.isAt(links))
-        .filter(found -> all.stream().noneMatch(found::isOlderThan));
+    FoundDisks proven =
+        others
+            .filter(all::isOnlyOne)
+            .filter(found -> links.isEmpty() || found.isAt(links))
+            .filter(found -> all.stream().noneMatch(found::isOlderThan));
+    return plus(proven).includesServedDisk(noted) ? NONE : proven;
+  }
+
+  /**
+   * Whether these include more local disks than the array had. The extra disk belongs to a disk
+   * server on this host that has not started yet, and opening it would lock that server out.
+   */
+  private boolean includesServedDisk(List<String> noted) {
+    long served = noted.stream().filter(NbdUri::looksLike).count();
+    long local = names().stream().filter(disk -> !NbdUri.looksLike(disk)).count();
+    return served > 0
+        && local > 0
+        && (served == noted.size()
+            || local > Math.max(1, first().superblock().raidDisks() - served));
   }
 }
