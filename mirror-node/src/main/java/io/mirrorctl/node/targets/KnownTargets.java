@@ -185,6 +185,14 @@ public final class KnownTargets {
     return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
   }
 
+  /** Whether this node runs every array that the targets without a mode need. Does not block. */
+  public boolean hasAllFailoverArrays() {
+    return single().map(ServedTargets::records).orElse(records).stream()
+        .filter(target -> !target.hasMode())
+        .flatMap(target -> target.luns().stream())
+        .allMatch(lun -> arrays.cards().of(lun.arrayUuid()).isPresent());
+  }
+
   /** What an array is used for, if it is a LUN that this node serves. */
   public Optional<Use> use(UUID array) {
     return served()

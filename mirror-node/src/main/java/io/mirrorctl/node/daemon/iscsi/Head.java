@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.iscsi;
 
+import com.google.common.collect.Comparators;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -295,14 +296,15 @@ final class Head implements ClusterMembership.Tenant, Closeable {
 
     private void serveInTurn(HeadGates gates) throws IOException {
       Lock lock = gates.lockspace().lock("head");
+      var handover = new HeadHandover(gates.lockspace(), env);
       LockOutcome first =
           Await.answer(
               lock.convert(LockRequest.to(LockMode.EX).orBusy()), "asking who serves iSCSI");
       boolean isOurs = first instanceof LockOutcome.Granted;
-      while (isOurs || standBy(lock)) {
+      while (isOurs || standBy(lock, handover)) {
         boolean failed = false;
         try {
-          serveAlone(gates);
+          serveAlone(gates, handover);
         } catch (IOException e) {
           failed(e);
           failed = true;
@@ -324,7 +326,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     }
 
     /** Returns with the lock; false if all is over. */
-    private boolean standBy(Lock lock) {
+    private boolean standBy(Lock lock, HeadHandover handover) {
       if (over.isDone()) {
         return false;
       }
@@ -338,7 +340,9 @@ final class Head implements ClusterMembership.Tenant, Closeable {
         wanted.adoptRunning();
       }
       decided.complete(null);
-      CompletableFuture.anyOf(taken, over).join();
+      while (!taken.isDone() && !rests(LOOK)) {
+        handover.advertise(targets.known().hasAllFailoverArrays());
+      }
       return !over.isDone() && taken.join() instanceof LockOutcome.Granted;
     }
 
@@ -348,7 +352,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     }
 
     /** Returns when this node may be the head no more, and nothing of initiators is under way. */
-    private void serveAlone(HeadGates gates) throws IOException {
+    private void serveAlone(HeadGates gates, HeadHandover handover) throws IOException {
       var shared = new SharedTargets(node.lockspaces());
       var door = new PortalDoor(portals, Portals.Side.SINGLE);
       try (Closer inReverse = Closer.create()) {
@@ -381,8 +385,14 @@ final class Head implements ClusterMembership.Tenant, Closeable {
             "node {0} serves iSCSI at {1}",
             name,
             portals.addresses());
-        while (isHead() && !rests(node.lease())) {
-          // the lease was renewed meanwhile
+        while (isHead() && !rests(Comparators.min(node.lease(), LOOK))) {
+          if (handover.isDue(targets.known().hasAllFailoverArrays())) {
+            LOG.log(
+                Level.WARNING,
+                "node {0} has lost the array of a LUN, and hands its targets over to a head that runs it",
+                name);
+            break;
+          }
         }
         LOG.log(over.isDone() ? Level.INFO : Level.WARNING, "node {0} serves iSCSI no more", name);
       }
