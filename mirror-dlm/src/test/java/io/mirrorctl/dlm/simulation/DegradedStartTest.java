@@ -67,6 +67,10 @@ class DegradedStartTest {
 
   @Test
   void aMinorityCannotRuleOutARestoredBackup() {
+    assertRefusedAloneAfterRestore();
+  }
+
+  private void assertRefusedAloneAfterRestore() {
     var backup = new StoreBackup(world.servers());
     first.crash();
     failDisk();
@@ -79,7 +83,7 @@ class DegradedStartTest {
   @Test
   void votesInABackupDoNotCount() {
     world.hosts().forEach(host -> run(host, () -> host.proof(array).vote()));
-    aMinorityCannotRuleOutARestoredBackup();
+    assertRefusedAloneAfterRestore();
   }
 
   @Test
