@@ -3,14 +3,17 @@ package io.mirrorctl.cli.command;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.collect.ImmutableList;
 import io.mirrorctl.cli.command.config.NodeFile;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.disks.LastDisks;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -259,5 +262,41 @@ class RenamedDevicesTest {
     assertThat(run("detail", "one").err()).doesNotContain("--force");
     shutDown();
     assertThat(Files.readAllBytes(copy)).isEqualTo(before);
+  }
+
+  @Test
+  void aDiskThatWasBehindADiskServerIsNotOpenedDirectly() throws Exception {
+    create("a", "b");
+    boot("a", "b");
+    create("one", all("a", "b"));
+    start(ScanConfig.NONE, typed("one", "a", "b"));
+    WantedArray array = printed().arrays().getFirst();
+    forget("one");
+    String server = "nbd+unix:///?socket=" + directory.resolve("not-started");
+    new LastDisks(Optional.of(notes()))
+        .keep(
+            "one",
+            new LastDisks.Last(
+                array.uuid().orElseThrow(), ImmutableList.of(at("a"), server), ImmutableList.of()));
+
+    start(new ScanConfig(List.of(at("a"), server), List.of(array)));
+
+    assertThat(run("status").out()).contains("one : waiting");
+  }
+
+  @Test
+  void theKeywordFailedRemovesFaultyMembersWhateverTheirNames() throws Exception {
+    create("a", "b");
+    boot("a", "b");
+    create("one", all("a", "b"));
+    start(ScanConfig.NONE, typed("one", "a", "b"));
+    assertThat(run("remove", "one", "failed").out()).contains("no member is faulty");
+    assertThat(run("fail", "one", at("b")).code()).isZero();
+
+    assertThat(run("remove", "one", "failed").code()).isZero();
+
+    assertThat(node.ask(new NodeRequest.Detail("one")).members())
+        .extracting(ArrayDetail.Member::path)
+        .containsExactly(at("a"));
   }
 }

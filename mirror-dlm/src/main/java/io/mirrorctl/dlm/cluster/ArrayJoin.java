@@ -229,10 +229,14 @@ final class ArrayJoin {
           }
           rest();
         }
-        case JoinOutcome.Mismatch(var parameter, var ours, var theirs) ->
-            throw new IOException(
-                "%s: %s is \"%s\" on this node and \"%s\" on those that have it in use"
-                    .formatted(name, parameter, said(ours), said(theirs)));
+        case JoinOutcome.Mismatch(var parameter, var ours, var theirs) -> {
+          String message =
+              "%s: %s is \"%s\" on this node and \"%s\" on those that have it in use"
+                  .formatted(name, parameter, said(ours), said(theirs));
+          throw parameter.equals("coherent") && coherence == Coherence.CLIENTS
+              ? new CoherenceRequiredException(message)
+              : new IOException(message);
+        }
         case JoinOutcome.Halted(var reason) -> throw new IOException(name + ": " + reason);
       }
     }

@@ -42,12 +42,11 @@ public final class Operations {
   public String eject(String named, boolean fenced) throws IOException {
     int number = number(named);
     Optional<Incarnation> victim = present(number);
-    if (victim.isEmpty()) {
+    if (victim.isEmpty()
+        && Farewell.away(membership).stream().anyMatch(node -> node.number() == number)) {
       DegradedStartProof.retire(records, number);
-    }
-    if (victim.isEmpty() && farewell.giveUp(number)) {
-      return "node %s died, and is not expected back any more; it can still join again"
-          .formatted(names.of(number));
+      return "node %s %s, and is not expected back any more; it can still join again"
+          .formatted(names.of(number), farewell.giveUp(number) ? "died" : "is down");
     }
     Membership.Vouch vouch = fenced ? Membership.Vouch.FENCED : Membership.Vouch.NO;
     String said = done(Await.answer(membership.eject(number, vouch, REASON), "ejecting " + named));

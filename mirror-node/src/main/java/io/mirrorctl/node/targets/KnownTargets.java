@@ -185,6 +185,11 @@ public final class KnownTargets {
     return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
   }
 
+  /** Whether the cluster lists this node as a head, even if it is down. */
+  public boolean hasHead(String name) {
+    return heads.get().all().values().stream().anyMatch(one -> one.entry().node().equals(name));
+  }
+
   /** Whether this node runs every array that the targets without a mode need. Does not block. */
   public boolean hasAllFailoverArrays() {
     return single().map(ServedTargets::records).orElse(records).stream()

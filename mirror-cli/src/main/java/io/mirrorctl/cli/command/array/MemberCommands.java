@@ -1,12 +1,16 @@
 package io.mirrorctl.cli.command.array;
 
+import static java.util.stream.Collectors.joining;
+
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
@@ -25,6 +29,23 @@ public final class MemberCommands {
     /** The disk as the array names it, if it has it. */
     final String disk(Console console) throws IOException, InterruptedException {
       return asInArray(console, disk).getFirst();
+    }
+
+    /**
+     * Returns that disk, or all faulty members for mdadm's keywords, unless a member has that name.
+     */
+    final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
+      String named = disk(console);
+      if (!Set.of("failed", "faulty").contains(disk)) {
+        return List.of(named);
+      }
+      List<ArrayDetail.Member> members = ask(console, new NodeRequest.Detail(array())).members();
+      return members.stream().anyMatch(member -> member.path().equals(named))
+          ? List.of(named)
+          : members.stream()
+              .filter(member -> member.state().equals("faulty"))
+              .map(ArrayDetail.Member::path)
+              .toList();
     }
   }
 
@@ -136,17 +157,37 @@ public final class MemberCommands {
     }
   }
 
-  @Command(name = "remove", description = "Remove a faulty member or a spare from an array.")
+  @Command(
+      name = "remove",
+      description = {
+        "Remove a faulty member or a spare from an array.",
+        "As in mdadm, the word failed in place of DISK removes all faulty members."
+      })
   public static final class Remove extends MemberSubcommand {
     @Mixin private DryRunOption dryRun;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      String disk = disk(console);
-      var remove = new NodeRequest.Remove(array(), disk);
-      return dryRun.isGiven()
-          ? tryOnly(console, remove)
-          : change(console, remove, false, array -> DiskChange.removed(array, disk).sentence());
+      List<String> disks = diskOrFaulty(console);
+      List<NodeRequest.Remove> requests =
+          disks.stream().map(disk -> new NodeRequest.Remove(array(), disk)).toList();
+      if (disks.isEmpty()) {
+        return change(console, new NodeRequest.Detail(array()), false, _ -> "no member is faulty");
+      }
+      if (dryRun.isGiven()) {
+        return tryOnly(console, requests.toArray(NodeRequest<?>[]::new));
+      }
+      for (NodeRequest.Remove request : requests.subList(0, requests.size() - 1)) {
+        ArrayDetail _ = ask(console, request);
+      }
+      return change(
+          console,
+          requests.getLast(),
+          false,
+          array ->
+              disks.stream()
+                  .map(disk -> DiskChange.removed(array, disk).sentence())
+                  .collect(joining("; ")));
     }
   }
 

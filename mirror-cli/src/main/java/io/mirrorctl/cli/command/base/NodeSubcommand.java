@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Option;
@@ -74,9 +75,13 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /** Prints what a change would do, or fails as it would. */
-  protected final ExitCode tryOnly(Console console, NodeRequest<?> request)
+  protected final ExitCode tryOnly(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {
-    String would = ask(console, new NodeRequest.DryRun(request)).text();
+    List<String> effects = new ArrayList<>();
+    for (NodeRequest<?> request : requests) {
+      effects.add(ask(console, new NodeRequest.DryRun(request)).text());
+    }
+    String would = String.join("; ", effects);
     console.print(
         Report.builder()
             .data("dryRun", true)

@@ -8,6 +8,7 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
 import io.mirrorctl.dlm.cluster.PathLost;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.nbd.server.NbdExports;
@@ -258,7 +259,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       }
     }
     List<String> notices = new ArrayList<>(chosen.notices());
-    Mirror mirror = starter.start(chosen.request(), mode, notices);
+    Mirror mirror;
+    try {
+      mirror = starter.start(chosen.request(), mode, notices);
+    } catch (CoherenceRequiredException e) {
+      LOG.log(Level.INFO, "{0} starts as a coherent array, as on the other nodes", now.array());
+      return start(coherent(asked), coherent(now), wanted, mode);
+    }
     NodeArray array = offer(asked, mirror, notices);
     away.remove(array.name());
     events.tell(Events.assembled(events.now(), array.name()));
@@ -269,6 +276,11 @@ public final class NodeArrays implements ClusterMembership.Tenant {
           namesakes.ifPresent(Namesakes::changed);
         });
     return array;
+  }
+
+  private static NodeRequest.Assemble coherent(NodeRequest.Assemble request) {
+    return new NodeRequest.Assemble(
+        request.array(), request.disks(), request.run(), request.readOnly(), request.force(), true);
   }
 
   /** Lets people and NBD clients use an array that has started. It is stopped if that fails. */

@@ -107,13 +107,11 @@ record DryRuns(NodeArrays arrays) {
   /** What an ejection would do. */
   static String eject(ClusterMembers members, List<AwayNode> away, NodeRequest.Eject request)
       throws ArrayException {
-    Optional<AwayNode> lost =
-        away.stream()
-            .filter(AwayNode::lost)
-            .filter(node -> isMeant(request, node.name(), node.number()))
-            .findFirst();
-    if (lost.isPresent()) {
-      return "%s, which died, would not be expected back any more".formatted(lost.get().name());
+    Optional<AwayNode> down =
+        away.stream().filter(node -> isMeant(request, node.name(), node.number())).findFirst();
+    if (down.isPresent()) {
+      return "%s, which %s, would not be expected back any more"
+          .formatted(down.get().name(), down.get().lost() ? "died" : "is down");
     }
     ClusterMembers.Member victim =
         members.nodes().stream()

@@ -142,7 +142,7 @@ public final class NodeService {
       case NodeRequest.Locks r -> insight.locks(r.array());
       case NodeRequest.Why r -> insight.why(r.array());
       case NodeRequest.Eject r ->
-          new Outcome(membership().operations().eject(r.node(), r.fenced()));
+          new Outcome(new NodeRemoval(membership(), iscsi.targets()).eject(r));
       case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
       case NodeRequest.RequireFencing r ->
           new Outcome(membership().operations().requireFencing(r.required()));
@@ -157,7 +157,8 @@ public final class NodeService {
       case NodeRequest.Prefer r ->
           new Outcome(iscsi.targets().operations().ofHeads().prefer(r.array(), r.node()));
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
-      case NodeRequest.ForgetHead r -> new Outcome(iscsi.targets().operations().forget(r.node()));
+      case NodeRequest.ForgetHead r ->
+          new Outcome(new NodeRemoval(membership(), iscsi.targets()).forget(r.node()));
       case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
     };
   }

@@ -1,0 +1,45 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.NodeTargets;
+import java.io.IOException;
+import java.util.Optional;
+
+/** Removes a node from the cluster and from the iSCSI heads with one command. */
+record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
+
+  /** Ejects a node. One that is already down is also forgotten as a head. */
+  String eject(NodeRequest.Eject request) throws IOException {
+    Optional<String> down = downNode(request.node());
+    String ejected = membership.operations().eject(request.node(), request.fenced());
+    if (down.filter(targets.known()::hasHead).isEmpty()) {
+      return ejected;
+    }
+    try {
+      return ejected + "; " + targets.operations().forget(down.get());
+    } catch (IOException e) {
+      return "%s; it is still listed as an iSCSI head (%s), so run mirrorctl ha forget %s on a head"
+          .formatted(ejected, e.getMessage(), down.get());
+    }
+  }
+
+  /**
+   * Forgets a head. This also succeeds after {@link #eject} has done so, because scripts run both.
+   */
+  String forget(String head) throws IOException {
+    return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()
+        ? "%s is already forgotten as a node that serves targets".formatted(head)
+        : targets.operations().forget(head);
+  }
+
+  private Optional<String> downNode(String nameOrNumber) throws IOException {
+    return membership.away().stream()
+        .filter(node ->
+            node.name().equals(nameOrNumber)
+                || Integer.toString(node.number()).equals(nameOrNumber))
+        .map(AwayNode::name)
+        .findFirst();
+  }
+}

@@ -1,0 +1,78 @@
+package io.mirrorctl.node;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests the steps that heads take without an operator. */
+@Tag("slow")
+class UnattendedHeadsTest {
+  @TempDir private Path directory;
+
+  @Test
+  void aHeadWithoutItsArrayHandsOverToOneThatRunsIt() throws Exception {
+    try (var hosts = new IscsiHosts(directory, false)) {
+      IscsiHosts.Host a = hosts.start("a", IscsiHosts.PORTAL);
+      IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
+      String _ = a.change(new TargetChange.Create(IscsiHosts.TARGET));
+      String _ = a.change(IscsiHosts.map());
+
+      var _ = a.node.ask(new NodeRequest.Stop("vol"));
+
+      await().atMost(GiveUp.AFTER).until(() -> b.node.readyLine().contains("iscsi-head=b"));
+      assertThat(b.node.ask(new NodeRequest.Targets()).getFirst().luns())
+          .extracting(TargetStatus.Lun::state)
+          .containsExactly("ready");
+    }
+  }
+
+  @Test
+  void aJoiningNodeAdoptsCoherence() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true)) {
+      var _ = hosts.start("a", IscsiHosts.PORTAL);
+      IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
+      var _ = b.node.ask(new NodeRequest.Stop("vol"));
+      List<String> disks = List.of(directory + "/a", directory + "/b");
+
+      var _ = b.node.ask(new NodeRequest.Assemble("vol", disks, false, false, false, false));
+
+      assertThat(b.node.ask(new NodeRequest.Config()).get("arrays"))
+          .asString()
+          .contains("coherent=true");
+    }
+  }
+
+  @Test
+  void ejectingAStoppedNodeAlsoForgetsItAsAHead() throws Exception {
+    try (var hosts = new IscsiHosts(directory, true)) {
+      IscsiHosts.Host a = hosts.start("a", IscsiHosts.PORTAL);
+      String _ =
+          a.change(
+              new TargetChange.Create(IscsiHosts.TARGET, Optional.of(TargetMode.ACTIVE_ACTIVE)));
+      IscsiHosts.Host b = hosts.start("b", IscsiHosts.PORTAL);
+      await()
+          .atMost(GiveUp.AFTER)
+          .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 2);
+      b.node.close();
+      await().atMost(GiveUp.AFTER).until(() -> !a.node.ask(new NodeRequest.AwayNodes()).isEmpty());
+
+      assertThat(a.node.ask(new NodeRequest.Eject("b", false)).text()).contains("b is forgotten");
+
+      await()
+          .atMost(GiveUp.AFTER)
+          .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 1);
+      assertThat(a.node.ask(new NodeRequest.ForgetHead("b")).text()).contains("already forgotten");
+    }
+  }
+}
