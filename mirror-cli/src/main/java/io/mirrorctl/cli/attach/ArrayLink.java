@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -39,7 +40,9 @@ final class ArrayLink implements Closeable {
   private static final Duration SLOW = Duration.ofSeconds(5);
 
   /** A node answers later than usual when it takes over from one that has died. */
-  static final Duration ANSWERING = Duration.ofSeconds(20);
+  static final Duration ANSWERING = Timeouts.NODE_REQUEST;
+
+  private static final Duration SPACE_RETRY = Duration.ofMillis(500);
 
   private static final Duration LONGEST = Duration.ofHours(12);
 
@@ -51,6 +54,9 @@ final class ArrayLink implements Closeable {
      * @param returns whether this client has written by an earlier connection, and counts on that
      */
     VolatileDevice connect(boolean returns) throws IOException;
+
+    /** Checks that the node serves the array, without attaching it. */
+    default void probe() throws IOException {}
 
     /** The node, for people. */
     @Override
@@ -190,6 +196,10 @@ final class ArrayLink implements Closeable {
       try {
         return request.by(now);
       } catch (IOException e) {
+        if (DeviceException.kindOf(e) == IoFailure.NO_SPACE) {
+          awaitSpace();
+          continue;
+        }
         if (!isLost(now, e)) {
           throw e;
         }
@@ -240,13 +250,22 @@ final class ArrayLink implements Closeable {
         }
         if (!isLost(by, e)) {
           boolean _ = isLost(by, new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e));
-          failures++;
+          failures += DeviceException.kindOf(e) == IoFailure.NO_SPACE ? 0 : 1;
           if (failures > ways.size()) {
             throw e;
           }
         }
       }
       repeatAfter(pause);
+    }
+  }
+
+  private void awaitSpace() throws InterruptedIOException {
+    try {
+      env.sleep(SPACE_RETRY);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException(name + ": interrupted while waiting for free space");
     }
   }
 

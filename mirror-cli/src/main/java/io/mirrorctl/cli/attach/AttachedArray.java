@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -18,6 +19,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -156,6 +158,34 @@ record AttachedArray(
   /** Whether it can be used. */
   boolean isServed() {
     return server().isPresent();
+  }
+
+  static Instant lastChange(String name) throws IOException {
+    return Files.getLastModifiedTime(directory(name).resolve(FILE)).toInstant();
+  }
+
+  AttachmentStatus.State state() {
+    if (!isServed()) {
+      return AttachmentStatus.State.DEAD;
+    }
+    if (!trouble.isEmpty()) {
+      return trouble.contains(AttachLock.FOR_GOOD)
+          ? AttachmentStatus.State.FAILED
+          : AttachmentStatus.State.WAITING_FOR_NODE;
+    }
+    return device.isEmpty() ? AttachmentStatus.State.DETACHING : AttachmentStatus.State.SERVING;
+  }
+
+  /** Returns the state as {@code attach --list} prints it. */
+  String stateText() {
+    return switch (state()) {
+      case SERVING -> "ok";
+      case RELOAD_FAILED -> "ok, but " + trouble;
+      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + trouble;
+      case FAILED -> "fails: " + trouble;
+      case DETACHING -> "is being detached";
+      case DEAD -> "its process has ended; detach it";
+    };
   }
 
   /** Where it is mounted. */

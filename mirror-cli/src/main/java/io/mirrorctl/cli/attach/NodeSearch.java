@@ -80,7 +80,7 @@ final class NodeSearch {
     } while (!over && !current.hasEnded());
   }
 
-  private void search(NodeConnection from, IOException why) {
+  private void search(NodeConnection from, IOException why) throws InterruptedException {
     String trouble = String.valueOf(why.getMessage());
     LOG.log(Level.WARNING, "{0}: {1} is lost: {2}", name, ways.get(from.way()), trouble);
     tell(from.way(), trouble);
@@ -88,11 +88,15 @@ final class NodeSearch {
     Set<String> logged = new HashSet<>(Set.of(trouble)); // it must not grow while nodes are away
     var pause = new GrowingPause(env);
     OptionalLong refusedSince = OptionalLong.empty();
-    for (int way = from.way() + 1; !current.hasEnded(); way++) {
+    var probes = new NodeProbes(ways.size(), from.way() + 1, index -> ways.get(index).probe(), env);
+    while (!current.hasEnded()) {
+      NodeProbes.Result probe = probes.next();
+      int way = probe.node();
       ArrayLink.Way next = ways.get(way % ways.size());
       long time = env.ticker().read();
       boolean patient = time - refusedSince.orElse(time) < patience.toNanos();
       try {
+        probe.check();
         VolatileDevice device = next.connect(true);
         if (isTaken(new NodeConnection(device, way % ways.size()), patient)) {
           return;

@@ -7,10 +7,12 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.ExportProbe;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -52,6 +54,11 @@ final class NodeWay implements ArrayLink.Way {
       device.detach(); // else the other array would wait for this host
       throw e;
     }
+  }
+
+  @Override
+  public void probe() throws IOException {
+    long _ = ExportProbe.sizeBytes(uri, config, env);
   }
 
   @Override
