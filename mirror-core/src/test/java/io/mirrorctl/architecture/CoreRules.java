@@ -18,7 +18,8 @@ import java.util.List;
 public final class CoreRules {
   /** The packages of the engine; each uses itself and those before it. */
   static final List<String> LAYERS =
-      List.of("env", "block", "format", "bitmap", "checksum", "array", "resync", "simulation");
+      List.of(
+          "env", "block", "format", "bitmap", "checksum", "readd", "array", "resync", "simulation");
 
   private CoreRules() {}
 

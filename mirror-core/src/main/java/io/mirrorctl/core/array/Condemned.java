@@ -25,6 +25,10 @@ final class Condemned {
     return verdicts.isEmpty();
   }
 
+  boolean contains(Member member) {
+    return verdicts.containsKey(member);
+  }
+
   /** Whether nothing is sent to it any more. */
   boolean isOut(Member member) {
     Verdict verdict = verdicts.get(member);

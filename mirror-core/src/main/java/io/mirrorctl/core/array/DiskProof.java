@@ -33,8 +33,8 @@ final class DiskProof {
     }
     throw ArrayException.refused(
         ("%s is not the disk that it was: it has %s; if disks were swapped, reconnect"
-                + " the correct one. Otherwise, remove it from the array; if you then add it"
-                + " again, its current contents are lost")
+                + " the correct one. If this is its replacement, use add instead of re-add;"
+                + " its current contents are then lost")
             .formatted(member.disk(), contents(device, read, set)));
   }
 

@@ -29,10 +29,12 @@ final class DiskReturn {
    *
    * @param attached the faulty member that the disk is; null if the array let go of it
    */
-  MemberChanges.Step step(Candidate candidate, Member attached) throws IOException {
+  MemberChanges.Step step(Candidate candidate, Member attached, Members.ReturnGuard guard)
+      throws IOException {
     int role = checkReturn(candidate, attached);
     Traces traces = Traces.read(List.of(candidate)); // which are written over here
     boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
+    guard.inspect(candidate, byBitmap);
     Member member = preparation.returning(candidate, attached, byBitmap);
     var known = new AtomicReference<Boolean>();
     return now -> {
@@ -52,6 +54,7 @@ final class DiskReturn {
         throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
       }
       if (known.get() == null) {
+        guard.confirm();
         known.set(preparation.isKnownToBitmap(candidate, traces));
         if (parts.isShared() && !known.get()) { // before, another node may have had the disk
           DiskPreparation.lacksAll(candidate);

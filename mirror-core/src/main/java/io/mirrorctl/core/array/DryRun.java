@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.List;
+import java.util.Optional;
 
 /**
  * Looks whether a change of an array's members would be refused as things are, and why, by the
@@ -43,6 +44,29 @@ public final class DryRun {
       return reAdd(device);
     }
     checkNew(device, force);
+    return Entry.NEW;
+  }
+
+  /**
+   * Checks a disk that is at the address of a faulty member, as if that member had been removed.
+   *
+   * @param device may be open read-only
+   */
+  public Entry addInPlace(BlockDevice device, boolean force) throws IOException {
+    parts.checkWritable();
+    Member old = disks.find(device.name()).member();
+    Optional<ArrayException> writesInFlight = old.device().stillOut();
+    if (writesInFlight.isPresent()) {
+      throw writesInFlight.get();
+    }
+    disks.checkUnknown(device, members.current().minus(old));
+    preparation.checkRoom(device);
+    Optional<Candidate> former = returns.formerMember(device);
+    if (former.isPresent() && !force) {
+      int _ = returns.checkReturn(former.get(), null);
+      return entry(former.get());
+    }
+    preparation.check(device, force);
     return Entry.NEW;
   }
 
@@ -97,7 +121,10 @@ public final class DryRun {
   /** See {@link Members#remove}. */
   public void remove(String disk) throws IOException {
     parts.checkWritable();
-    var _ = Members.without(members.current(), disks.find(disk));
+    Optional<Leg> leg = members.current().find(disks.identify(disk).uuid());
+    if (leg.isPresent()) {
+      var _ = Members.without(members.current(), leg.get());
+    }
   }
 
   /** See {@link Members#growMembers}. */

@@ -15,6 +15,8 @@ import io.mirrorctl.core.format.BadBlockPlaces;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -22,6 +24,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
@@ -55,6 +58,9 @@ final class Member {
 
   private volatile Superblock superblock;
 
+  private final AtomicReference<FailureCause> failureCause =
+      new AtomicReference<>(FailureCause.UNKNOWN);
+
   /** What was sent last to be its superblock: it may have that also if the write failed. */
   private volatile Superblock sent;
 
@@ -84,6 +90,30 @@ final class Member {
 
   UUID uuid() {
     return superblock.deviceUuid();
+  }
+
+  DiskId id() {
+    return DiskId.of(superblock, disk());
+  }
+
+  /** Notes why this node is about to fail the member. */
+  void failed(FailureCause cause) {
+    failureCause.accumulateAndGet(cause, FailureCause::combinedWith);
+  }
+
+  /** Returns why the member failed, as far as this node has observed it. */
+  FailureCause failureCause() {
+    return failureCause.get();
+  }
+
+  /** Whether the member is a local block device that has been unplugged. */
+  boolean isUnplugged() {
+    return !device.isRemote()
+        && device.trouble().filter(text -> text.endsWith(DeviceException.UNPLUGGED)).isPresent();
+  }
+
+  void clearFailureCause() {
+    failureCause.set(FailureCause.UNKNOWN);
   }
 
   int devNumber() {

@@ -10,19 +10,20 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
-import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
@@ -74,13 +75,14 @@ final class MemberChanges {
   /** A write has not reached every member since the last change; set inside the gate. */
   private volatile boolean missed;
 
-  private volatile Consumer<Member> whenBack = _ -> {};
+  private final FailureJournal failures;
 
   /**
    * @param fillsRoles whether spares take vacant roles
    */
   MemberChanges(MemberSet first, IoGate gate, ClusterPort cluster, boolean fillsRoles, Env env) {
     this.current = first;
+    this.failures = new FailureJournal(env.wallClock());
     this.gate = gate;
     this.cluster = cluster;
     this.commits = new SetCommits(this, gate, cluster);
@@ -88,6 +90,10 @@ final class MemberChanges {
     this.vacant = new VacantRoles(this, changes, fillsRoles, cluster.isShared());
     this.recorder =
         new LossRecorder(lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
+  }
+
+  FailureJournal failures() {
+    return failures;
   }
 
   MemberSet current() {
@@ -140,7 +146,7 @@ final class MemberChanges {
    * @return false if it is the last in-sync member, which stays
    */
   boolean condemn(Member member, MemberState next) {
-    return condemn(member, next, BadBlockLog.EMPTY);
+    return condemn(member, next, BadBlockLog.EMPTY, FailureCause.DISK_ERROR);
   }
 
   /** The same for a failed request; a member that logs its bad blocks may lose only those. */
@@ -150,25 +156,46 @@ final class MemberChanges {
       Member member = failure.leg().member();
       Leg now = current.find(member).orElse(failure.leg()); // it may be filled anew since it failed
       BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
-      return condemn(member, Verdict.stateAfter(new Legs.Failure(now, failure.cause())), bad);
+      return condemn(
+          member,
+          Verdict.stateAfter(new Legs.Failure(now, failure.cause())),
+          bad,
+          causeOf(failure));
     } finally {
       lock.unlock();
     }
   }
 
+  /**
+   * The error alone can mislead for a local disk. An unplugged device reports the same error as a
+   * bad sector, and a truncated file is reported as gone although it has lost data.
+   */
+  private static FailureCause causeOf(Legs.Failure failure) {
+    Member member = failure.leg().member();
+    if (member.isUnplugged()) {
+      return FailureCause.UNREACHABLE;
+    }
+    boolean truncated = !member.device().isRemote() && member.device().trouble().isPresent();
+    return truncated ? FailureCause.DISK_ERROR : FailureCause.of(failure.cause());
+  }
+
   /** A member that is being filled does not get these sectors of the array: nobody has them. */
   void lacks(Member member, BadBlockLog sectors) {
     var next = new MemberState.Faulty("it has no room to log what no member holds");
-    boolean _ = condemn(member, next, sectors);
+    boolean _ = condemn(member, next, sectors, FailureCause.SOURCE_ERRORS);
   }
 
-  private boolean condemn(Member member, MemberState next, BadBlockLog bad) {
+  private boolean condemn(Member member, MemberState next, BadBlockLog bad, FailureCause cause) {
     Doubt doubt = cluster.checksPaths() ? Doubt.UNKNOWN : Doubt.NONE;
-    return condemn(member, new Verdict(next, bad, false, doubt));
+    return condemn(member, new Verdict(next, bad, false, doubt), cause);
   }
 
-  /** The same, with what is known about the failure. */
+  /** Stops using a member that does not respond; see {@link #condemn(Member, MemberState)}. */
   boolean condemn(Member member, Verdict verdict) {
+    return condemn(member, verdict, FailureCause.UNREACHABLE);
+  }
+
+  private boolean condemn(Member member, Verdict verdict, FailureCause cause) {
     lock.lock();
     try {
       Leg leg = current.find(member).orElse(null);
@@ -179,6 +206,7 @@ final class MemberChanges {
         cluster.allFailed();
         return false;
       }
+      member.failed(member.device().isDismissed() ? FailureCause.OPERATOR : cause);
       condemned.add(member, verdict);
       condemned.giveUp();
       recorder.unsettle();
@@ -285,7 +313,19 @@ final class MemberChanges {
    * @param isDone asked while no other node can change the set
    */
   MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
-    FutureTask<MemberSet> task = new FutureTask<>(() -> transact(step, isDone));
+    return inSequence(() -> transact(step, isDone));
+  }
+
+  /** Waits for the changes that are in progress on any node, and returns the resulting set. */
+  MemberSet awaitChanges() throws IOException {
+    return inSequence(() -> {
+      cluster.exclusively(() -> {});
+      return current;
+    });
+  }
+
+  private MemberSet inSequence(Callable<MemberSet> work) throws IOException {
+    FutureTask<MemberSet> task = new FutureTask<>(work);
     changes.execute(task);
     try {
       return Uninterruptibles.getUninterruptibly(task);
@@ -327,7 +367,13 @@ final class MemberChanges {
     for (Leg leg : current.inSync()) { // as the node has written that made the change
       leg.member().superblock(leg.member().superblock().settled());
     }
-    update(() -> recorder.changeEnded(!condemned.isEmpty()));
+    update(() -> {
+      current.notFaulty().stream()
+          .map(Leg::member)
+          .filter(member -> !condemned.contains(member))
+          .forEach(Member::clearFailureCause);
+      recorder.changeEnded(!condemned.isEmpty());
+    });
     gate.resume();
   }
 
@@ -413,23 +459,9 @@ final class MemberChanges {
    * take some seconds.
    */
   boolean isBack(int number) {
-    return back(number).isPresent();
-  }
-
-  private Optional<Member> back(int number) {
-    return locked(() -> condemned.silent(number)).filter(member -> member.device().hasAnswered());
-  }
-
-  /** These members failed for all nodes. Those that {@linkplain #isBack are back} are reported. */
-  void judge(Set<Integer> numbers) {
-    List<Member> back = numbers.stream().flatMap(number -> back(number).stream()).toList();
-    confirm(numbers);
-    back.forEach(whenBack);
-  }
-
-  /** The listener gets members that are being failed though they are back. It must not wait. */
-  void whenBack(Consumer<Member> listener) {
-    whenBack = listener;
+    return locked(() -> condemned.silent(number))
+        .filter(member -> member.device().hasAnswered())
+        .isPresent();
   }
 
   /** These members are not only suspect: requests to them are given up. */
@@ -477,6 +509,7 @@ final class MemberChanges {
     lock.lock();
     try {
       if (isCondemned(member)) {
+        member.failed(causeOf(failure));
         condemned.add(member, Verdict.of(new MemberState.Faulty(failure.cause().getMessage())));
         return true;
       }

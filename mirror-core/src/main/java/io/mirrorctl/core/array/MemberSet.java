@@ -138,6 +138,11 @@ final class MemberSet {
     return complete;
   }
 
+  /** Whether some role has neither an in-sync member nor one that is being rebuilt. */
+  boolean hasVacantRole() {
+    return receiving.stream().map(Leg::role).distinct().count() < raidDisks;
+  }
+
   boolean isDegraded() {
     return IntStream.range(0, raidDisks).anyMatch(role -> inRole(role).isEmpty());
   }

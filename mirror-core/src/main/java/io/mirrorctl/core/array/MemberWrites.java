@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.util.OptionalLong;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
@@ -19,6 +20,8 @@ import java.util.function.Consumer;
 final class MemberWrites {
   /** Of an operation that no window is in the way of. */
   private static final SectorRange NOWHERE = new SectorRange(0, 0);
+
+  private static final long OUT_OF_SPACE_MILLIS = 10_000;
 
   private final MemberWrite.Way way;
   private final MemberChanges members;
@@ -39,6 +42,9 @@ final class MemberWrites {
   private volatile long restartsKnown;
 
   private volatile boolean doubtful;
+
+  /** When all in-sync members last refused a write for lack of space. */
+  private volatile OptionalLong outOfSpaceAt = OptionalLong.empty();
 
   MemberWrites(MemberWrite.Way way, Consumer<ArrayEvent> events) {
     this.way = way;
@@ -104,6 +110,11 @@ final class MemberWrites {
     };
   }
 
+  /** See {@link MirrorArray#isOutOfSpace}. */
+  boolean isOutOfSpace() {
+    return outOfSpaceAt.stream().anyMatch(time -> way.env().millis() - time < OUT_OF_SPACE_MILLIS);
+  }
+
   private void toTell(String loss) {
     lastLoss = loss;
     losses.incrementAndGet();
@@ -127,6 +138,9 @@ final class MemberWrites {
    * that was to be durable may have failed for its own sake: its caller gets that error.
    */
   void doubt(Legs.Failure failure, Durable asked) {
+    if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
+      outOfSpaceAt = OptionalLong.of(way.env().millis());
+    }
     Durable durable = failure.cause() instanceof FailedFlush ? Durable.EVERYTHING : asked;
     boolean refused =
         switch (DeviceException.kindOf(failure.cause())) {

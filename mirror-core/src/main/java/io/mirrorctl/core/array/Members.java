@@ -8,6 +8,10 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskHistory;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
@@ -22,7 +26,6 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.function.BooleanSupplier;
 
 /**
  * Disk management of one array: add, fail, remove, re-add, replace, grow. Disks are named as in
@@ -69,11 +72,59 @@ public final class Members {
 
   /**
    * Stops using a member, at once: nobody waits for its disk any more. The last in-sync member is
-   * refused.
+   * refused. The disk is not re-added automatically afterwards, even if it was already faulty or
+   * missing.
    */
   public void fail(String disk) throws IOException {
     parts.checkWritable();
-    Member member = find(disk).member();
+    DiskId id = identify(disk);
+    do {
+      Optional<Leg> leg = members.current().find(id.uuid());
+      if (leg.isPresent()) {
+        fail(leg.get().member());
+      }
+    } while (!cancelReAdd(id, FailureCause.OPERATOR));
+  }
+
+  /** Finds a member by name, including a missing one that only the failure record lists. */
+  DiskId identify(String disk) throws IOException {
+    MemberSet set = members.current();
+    if (set.first(member -> member.disk().equals(disk)).isEmpty()) {
+      for (DiskHistory entry : members.failures().read().disks().reverse()) {
+        if (entry.disk().name().equals(disk)
+            && entry.cause() != FailureCause.REMOVED
+            && !set.has(entry.disk().uuid())) {
+          return entry.disk();
+        }
+      }
+    }
+    return find(disk).member().id();
+  }
+
+  /**
+   * Records that an operator wants a disk to stay out.
+   *
+   * @return false if the disk is in use, for example because a re-add was already in progress
+   */
+  private boolean cancelReAdd(DiskId disk, FailureCause cause) throws IOException {
+    FailureJournal journal = members.failures();
+    if (!journal.isOpen()) {
+      return true;
+    }
+    MemberSet set = members.current();
+    while (set.find(disk.uuid()).filter(Leg::receives).isEmpty()) {
+      long events = set.events();
+      var failure = new DiskFailure(cause, events - 1, events);
+      journal.update(record -> record.failed(disk, failure, env.wallClock().instant()));
+      set = members.awaitChanges();
+      if (set.events() == events) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private void fail(Member member) throws IOException {
     var failing = new Failing(member);
     if (failing.apply(members.current()) == members.current()) {
       return;
@@ -83,12 +134,14 @@ public final class Members {
     boolean failed = false;
     parts.watch().hurry(); // clients wait for the change, which asks the others again
     try {
+      member.failed(FailureCause.OPERATOR);
       members.change(failing);
       failed = true;
     } finally {
       parts.watch().relax();
       if (!failed) {
         member.device().dismiss(null);
+        member.clearFailureCause();
       }
     }
   }
@@ -178,7 +231,19 @@ public final class Members {
   public void remove(String disk) throws IOException {
     parts.command(() -> {
       parts.checkWritable();
-      Leg leg = find(disk);
+      DiskId id = identify(disk);
+      boolean _ =
+          cancelReAdd(id, FailureCause.REMOVED); // A member that is in use is refused below.
+      Optional<Leg> leg = members.current().find(id.uuid());
+      if (leg.isPresent()) {
+        detach(leg.get());
+      }
+    });
+  }
+
+  /** Takes an unused member out of the set and closes it. */
+  void detach(Leg leg) throws IOException {
+    parts.command(() -> {
       members.change(set -> without(set, leg));
       removed.letGo(leg.member());
     });
@@ -227,20 +292,26 @@ public final class Members {
    * and nothing is written to it.
    */
   public void reAdd(String disk) throws IOException {
-    reAdd(disk, () -> false);
+    reAdd(disk, ReturnGuard.NONE);
   }
 
-  /**
-   * The same, unless it is no longer wanted.
-   *
-   * @param isObsolete asked while no other node can change the set
-   */
-  void reAdd(String disk, BooleanSupplier isObsolete) throws IOException {
+  /** Additional checks for a re-add that no operator has requested. They refuse by throwing. */
+  interface ReturnGuard {
+    ReturnGuard NONE = new ReturnGuard() {};
+
+    /** Checks the disk before anything is written to it. */
+    default void inspect(Candidate disk, boolean coveredByBitmap) throws IOException {}
+
+    /** Checks that the re-add is still wanted, while no other node can change the members. */
+    default void confirm() throws IOException {}
+  }
+
+  void reAdd(String disk, ReturnGuard guard) throws IOException {
     parts.command(() -> {
       parts.checkWritable();
       Leg leg = findFaulty(disk);
       Candidate same = DiskProof.read(leg.member(), members.current());
-      var _ = members.change(returns.step(same, leg.member()), isObsolete);
+      var _ = members.change(returns.step(same, leg.member(), guard));
     });
   }
 
@@ -258,13 +329,17 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
+    reAdd(device, patience, ReturnGuard.NONE);
+  }
+
+  void reAdd(BlockDevice device, SearchTime patience, ReturnGuard guard) throws IOException {
     BlockDevice disk = parts.watch().guard(device);
     asking(
         patience,
         () -> {
           parts.checkWritable();
           checkUnknown(disk);
-          change(disk, returns.step(returns.checkFormerMember(disk), null));
+          change(disk, returns.step(returns.checkFormerMember(disk), null, guard));
         });
   }
 
@@ -493,12 +568,16 @@ public final class Members {
 
   /** Refuses a disk that the array has, under whatever name. */
   void checkUnknown(BlockDevice device) throws IOException {
+    checkUnknown(device, members.current());
+  }
+
+  void checkUnknown(BlockDevice device, MemberSet set) throws IOException {
     Optional<UUID> own =
         MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
             ? Optional.of(s.deviceUuid())
             : Optional.empty();
     removed.check(device, own.orElse(null));
-    for (Leg leg : members.current().legs()) {
+    for (Leg leg : set.legs()) {
       Member member = leg.member();
       if (member.disk().equals(device.name())) {
         throw ArrayException.failed(device.name() + " is in the array already");
@@ -516,6 +595,12 @@ public final class Members {
     Leg leg = find(disk);
     if (!leg.isFaulty()) {
       throw ArrayException.failed(disk + " is " + leg.state().word() + ", not faulty");
+    }
+    if (parts.expected().waits().stream()
+        .anyMatch(wait -> wait instanceof ArrayWait.OtherDisk other && other.disk().equals(disk))) {
+      throw ArrayException.refused(
+          "%s is not the disk that it was; if disks were swapped, reconnect the correct one. If this is its replacement, run mirrorctl add %s %s"
+              .formatted(disk, parts.name(), ShellWord.of(disk)));
     }
     leg.member().device().takeBack();
     leg.member().device().acknowledgeLoss(); // what was not flushed before it failed has its bits

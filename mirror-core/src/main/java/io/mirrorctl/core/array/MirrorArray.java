@@ -38,6 +38,7 @@ public final class MirrorArray implements Closeable {
   private final ArrayUse use;
   private final ArrayControl control;
   private final Members disks;
+  private final AutomaticReAdd reAdd;
 
   /** Each part is built on those before it, and none knows this object. */
   private MirrorArray(ArrayParts parts, Assembly assembly) {
@@ -57,11 +58,25 @@ public final class MirrorArray implements Closeable {
     this.control =
         new SharedControl(parts, removed, checksums, new RedoTakeover(redo, parts, data), use);
     this.disks = new Members(parts, removed, control, checksums, redo);
+    var upkeep =
+        new FailureRecordUpkeep(
+            parts.members(),
+            Absentees.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
+            parts.cluster().otherSlots().isEmpty(),
+            parts.options().run() && parts.options().force());
+    this.reAdd =
+        new AutomaticReAdd(
+            parts.name(),
+            parts.members(),
+            disks,
+            upkeep,
+            parts.cluster(),
+            () -> parts.watch().isClosing() || parts.gate().isClosed(),
+            parts.env());
 
     // all calls from a part to one that is built on it
     parts.storage().beforeFlush(checksums::writeMarks);
     parts.expected().whenLost(use::taken, use::overruled);
-    parts.members().whenBack(member -> new AutomaticReAdd(member, disks, parts).begin());
     parts.events().listen(note::happened);
     parts.watch().judgedBy(silent::judge);
     parts.watch().whenUnreachable(parts.cluster()::serverUnreachable);
@@ -162,6 +177,16 @@ public final class MirrorArray implements Closeable {
   /** Adding, failing, removing, replacing and re-adding members; size. */
   public Members members() {
     return disks;
+  }
+
+  /** Returns the loop that re-adds returning disks. A node starts it; it is not part of the API. */
+  public AutomaticReAdd reAdd() {
+    return reAdd;
+  }
+
+  /** Whether a write has failed in the last 10 seconds because no in-sync member had space. */
+  public boolean isOutOfSpace() {
+    return parts.writes().isOutOfSpace();
   }
 
   /** What has to be copied between members. */
@@ -336,7 +361,13 @@ public final class MirrorArray implements Closeable {
   @Override
   public void close() throws IOException {
     aboutToClose();
-    use.end();
+    try {
+      use.end();
+    } finally {
+      if (!parts.isShared()) { // A shared array stores the causes before each change.
+        parts.members().failures().flush();
+      }
+    }
   }
 
   /** Whether it was closed with all that its clients had written on stable storage. */

@@ -150,7 +150,7 @@ final class SetCommits {
 
     @Override
     public void confirm(Set<Integer> numbers) {
-      members.judge(numbers);
+      members.confirm(numbers);
     }
 
     @Override

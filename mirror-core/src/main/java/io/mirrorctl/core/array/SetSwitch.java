@@ -3,6 +3,8 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -37,6 +39,10 @@ final class SetSwitch implements SetCommits.Durability {
   public List<Legs.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (parts.isReadOnly()) {
       return List.of();
+    }
+    if (cluster.isShared()) { // The other nodes need the causes if this one dies during the change.
+      parts.members().failures().reportFailures(before, next);
+      parts.members().failures().flush();
     }
     if (parts.kind() == BitmapKind.CLUSTERED) {
       int slots = parts.bitmap().header().slots();
@@ -122,6 +128,7 @@ final class SetSwitch implements SetCommits.Durability {
 
   @Override
   public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {
+    parts.members().failures().reportFailures(before, after);
     for (Leg leg : after.legs()) {
       MemberState was = before.find(leg.member()).map(Leg::state).orElse(null);
       if (was == null) {
@@ -139,6 +146,14 @@ final class SetSwitch implements SetCommits.Durability {
     }
     for (Leg leg : before.legs()) {
       if (!after.has(leg.member().uuid())) {
+        if (cluster.isShared()) { // A node of an earlier release does not record its removals.
+          parts
+              .members()
+              .failures()
+              .report(
+                  leg.member().id(),
+                  new DiskFailure(FailureCause.REMOVED, before.events(), after.events()));
+        }
         parts.happened(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.FailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -295,6 +296,9 @@ final class Settlement {
     if (!undecided) {
       throw ArrayException.failed(
           leg.member() + " is in use on other nodes and cannot be read here");
+    }
+    if (own == null && leg.receives()) {
+      leg.member().failed(FailureCause.UNREACHABLE);
     }
     return new MemberState.Faulty(
         own == null

@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.readd.DiskFailure;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -250,7 +251,24 @@ final class SharedControl implements ArrayControl {
     Set<Integer> further = new HashSet<>(members.confirmedNumbers());
     further.removeAll(failing);
     told.addAll(further);
+    recordCauses(further);
     return new Held(further, members.hasMissed());
+  }
+
+  /** Another node is about to fail these members, and only this node knows why. */
+  private void recordCauses(Set<Integer> numbers) {
+    MemberSet set = members.current();
+    for (Leg leg : set.receiving()) {
+      Member member = leg.member();
+      if (numbers.contains(member.devNumber())) {
+        members
+            .failures()
+            .report(
+                member.id(),
+                new DiskFailure(member.failureCause(), set.events(), set.events() + 1));
+        members.failures().flush();
+      }
+    }
   }
 
   /** This node had given the member up, and it stays: nothing is in flight there then. */

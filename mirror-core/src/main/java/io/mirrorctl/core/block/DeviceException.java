@@ -6,6 +6,9 @@ import java.io.IOException;
 public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
+  /** The end of {@link BlockDevice#trouble} for a block device that has been unplugged. */
+  public static final String UNPLUGGED = " was removed from this host";
+
   private final IoFailure failure;
 
   /**

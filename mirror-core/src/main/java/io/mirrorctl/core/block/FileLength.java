@@ -55,7 +55,7 @@ final class FileLength {
   Optional<String> trouble(int fd) {
     if (isDisk) {
       return Libc.lseek(fd, 0, Libc.SEEK_END) == 0
-          ? Optional.of(name + " was removed from this host")
+          ? Optional.of(name + DeviceException.UNPLUGGED)
           : Optional.empty();
     }
     return isWhole(fd) ? Optional.empty() : Optional.of(cutOff());

@@ -366,6 +366,7 @@ final class ArrayJoin {
                   takeover,
                   inbox,
                   incoming,
+                  new ClusterFailureStore(node.lockspaces(), uuid),
                   rangeBytes.map(bytes ->
                       new CoherentRanges(
                           lockspace,

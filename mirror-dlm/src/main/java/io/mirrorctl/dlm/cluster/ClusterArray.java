@@ -10,6 +10,8 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
@@ -59,6 +61,7 @@ public final class ClusterArray implements Mirror {
       Takeover takeover,
       Inbox inbox,
       IncomingDisks incoming,
+      FailureStore failures,
       Optional<CoherentRanges> ranges) {}
 
   private final Parts parts;
@@ -183,6 +186,16 @@ public final class ClusterArray implements Mirror {
   public void replace(String old, BlockDevice with, boolean force, SearchTime patience)
       throws IOException {
     parts.incoming().admit(with, leased -> members().replace(old, leased, force, patience));
+  }
+
+  /** Puts an open disk under this node's lease and fences, and passes it to the action. */
+  public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
+    parts.incoming().admit(disk, action::accept);
+  }
+
+  /** Returns the cluster's record of why the disks of this array failed. */
+  public FailureStore failureStore() {
+    return parts.failures();
   }
 
   private Members members() {

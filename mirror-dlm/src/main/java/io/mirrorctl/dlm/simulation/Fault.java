@@ -69,5 +69,10 @@ enum Fault {
   /** An operator lets the array use all of its disks. */
   GROW,
   /** All hosts crash around a membership change, and one returns with a single disk. */
-  BLACKOUT
+  BLACKOUT,
+  /**
+   * A disk is unreachable or full for a while, and often a second failure follows during its
+   * rebuild.
+   */
+  OUTAGE
 }

@@ -7,6 +7,8 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.simulation.Moments.Moment;
@@ -114,6 +116,7 @@ final class Faults {
                       .growSize(World.ARRAY_SECTORS, false, random.nextBoolean()));
       case REPLACE -> replace(host);
       case BLACKOUT -> blackouts.run();
+      case OUTAGE -> outage(any(world.disks()));
     }
   }
 
@@ -264,6 +267,30 @@ final class Faults {
     world.trace().say("FAULT: %s is gone", disk.name());
     disk.fail(SimFault.everything(IoFailure.GONE));
     later(disk::heal);
+  }
+
+  private void outage(SharedDisk disk) {
+    if (random.nextInt(4) == 0) {
+      world.trace().say("FAULT: %s is full", disk.name());
+      disk.fail(
+          SimFault.writes(
+              SectorRange.ofLength(World.DATA / 512, World.ARRAY_SECTORS), IoFailure.NO_SPACE));
+      later(disk::heal);
+    } else {
+      breakDisk(disk);
+    }
+    world
+        .moments()
+        .await(Optional.empty(), Moment.FILLING, 1 + random.nextInt(8), this::interruptRebuild);
+  }
+
+  private void interruptRebuild(Host rebuilding) {
+    world.trace().say("FAULT: a second failure while %s rebuilds a disk", rebuilding.toString());
+    switch (random.nextInt(3)) {
+      case 0 -> die(rebuilding);
+      case 1 -> die(anyBut(rebuilding));
+      default -> breakDisk(any(world.disks()));
+    }
   }
 
   private void badSectors(SharedDisk disk) {
@@ -524,6 +551,15 @@ final class Faults {
     }
   }
 
+  /** A disk that was locked out for flapping is the only one that may need an operator. */
+  private void reAddFlapping(ClusterArray array) throws IOException {
+    for (ReAddStatus disk : array.array().reAdd().status()) {
+      if (disk.cause() == FailureCause.FLAPPING) {
+        array.array().members().reAdd(disk.disk());
+      }
+    }
+  }
+
   /** All faults are over, but that the dead are dead. */
   void heal() {
     world.moments().end();
@@ -543,7 +579,10 @@ final class Faults {
     world.hosts().stream()
         .filter(host -> host.array().isPresent())
         .forEach(host -> {
-          operate(host, "re-add", this::reAddAll);
+          operate(
+              host,
+              "re-add",
+              world.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
           if (world.profile().faults().contains(Fault.ADD)) {
             add(host);
           }

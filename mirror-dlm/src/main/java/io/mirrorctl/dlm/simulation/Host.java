@@ -74,6 +74,7 @@ final class Host {
 
   private boolean wanted = true;
   private boolean served;
+  private boolean earlierRelease;
 
   /** Whether an operator does what a refusal has said, as all disks are at hand. */
   private boolean runs;
@@ -168,6 +169,11 @@ final class Host {
   /** Returns why the current process last refused to start the array from its disks. */
   Optional<String> refusal() {
     return Optional.ofNullable(refusal);
+  }
+
+  /** From its next assembly on, the node neither records failures nor re-adds disks, if set. */
+  void actAsEarlierRelease(boolean earlier) {
+    earlierRelease = earlier;
   }
 
   /** How it reaches the disks. */
@@ -384,6 +390,12 @@ final class Host {
                 new ClusterNode.Start(witness, needsProof));
         world.trace().say("%s has the array in use, slot %d", Host.this, taken.slot());
         world.checksums().ifPresent(check -> check.watch(Host.this, taken));
+        if (world.profile().reAddsAutomatically() && !earlierRelease) {
+          taken
+              .array()
+              .reAdd()
+              .start(taken.failureStore(), new SimulatedLocator(world.disks(), this, taken), true);
+        }
         array = Optional.of(taken);
         runs = false;
         since = world.simulation().nanos();

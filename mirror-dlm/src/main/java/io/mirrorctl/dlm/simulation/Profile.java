@@ -352,6 +352,21 @@ public record Profile(
                       POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 5)),
+          // disks fail and return, nodes die during the rebuilds, and no operator intervenes
+          MEMBERS
+              .named("unattended")
+              .with(
+                  ImmutableList.of(
+                      Fault.OUTAGE,
+                      Fault.OUTAGE,
+                      Fault.OUTAGE,
+                      KILL,
+                      LOST_PATH,
+                      STOP_ARRAY,
+                      POWER_CUT))
+              .with(new Load(Where.TOGETHER, 3, 60_000, 100_000, 10))
+              .copyingAtLeast(64 << 10)
+              .goingOn(8000),
           // all hosts crash, one returns with a single disk, and ZooKeeper may have been restored
           MEMBERS
               .named("stale")
@@ -365,6 +380,22 @@ public record Profile(
               BY_THREADS.stream(),
               BY_THREADS.stream().map(profile -> profile.named(profile.name + STARTS).starting()))
           .collect(toImmutableList());
+
+  /** Whether the array must regain full redundancy without an operator once the faults end. */
+  boolean isUnattended() {
+    return faults.contains(Fault.OUTAGE);
+  }
+
+  /**
+   * Whether nodes re-add disks automatically. Elsewhere the simulated operator re-adds them within
+   * moments, which produces more races than the automatic re-add with its delay.
+   */
+  boolean reAddsAutomatically() {
+    return isUnattended()
+        || faults.contains(LOST_WAY)
+        || faults.contains(CUT_WAY)
+        || faults.contains(OTHER_DISK);
+  }
 
   /** Which party orders requests of different nodes. */
   Coherence coherence() {

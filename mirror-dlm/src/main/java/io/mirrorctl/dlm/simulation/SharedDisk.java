@@ -236,6 +236,10 @@ final class SharedDisk {
     hangs = true;
   }
 
+  boolean isHanging() {
+    return hangs;
+  }
+
   /** Whether it has answered nothing at some moment of the last so many nanoseconds. */
   boolean hasHung(long nanos) {
     return hangs || awakeSince > simulation.nanos() - nanos;

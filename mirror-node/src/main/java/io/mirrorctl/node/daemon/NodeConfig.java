@@ -34,6 +34,7 @@ import java.util.function.Consumer;
  *     {@link ArrayOptions}
  * @param settings what it was started with, as its configuration file would have it; empty if a
  *     program started it. Only reported, never used
+ * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
  */
 public record NodeConfig(
     String name,
@@ -48,13 +49,46 @@ public record NodeConfig(
     List<AddressRange> allowed,
     TargetConfig targets,
     Duration diskTimeout,
-    Map<String, Object> settings) {
+    Map<String, Object> settings,
+    boolean autoReAdd) {
 
   public NodeConfig {
     settings = Collections.unmodifiableMap(new LinkedHashMap<>(settings));
     nbd = List.copyOf(nbd);
     arrays = List.copyOf(arrays);
     allowed = List.copyOf(allowed);
+  }
+
+  /** Creates a configuration in which returning disks are re-added automatically. */
+  public NodeConfig(
+      String name,
+      Optional<Path> socket,
+      List<Endpoint> nbd,
+      NbdTls tls,
+      NbdClientTls diskTls,
+      Optional<ClusterConfig> cluster,
+      List<NodeRequest.Assemble> arrays,
+      ScanConfig scan,
+      Optional<HttpAddress> http,
+      List<AddressRange> allowed,
+      TargetConfig targets,
+      Duration diskTimeout,
+      Map<String, Object> settings) {
+    this(
+        name,
+        socket,
+        nbd,
+        tls,
+        diskTls,
+        cluster,
+        arrays,
+        scan,
+        http,
+        allowed,
+        targets,
+        diskTimeout,
+        settings,
+        true);
   }
 
   /** Without settings to report. */
@@ -178,6 +212,11 @@ public record NodeConfig(
     return changed(draft -> draft.settings = told);
   }
 
+  /** Returns a copy with the automatic re-add of returning disks turned on or off. */
+  public NodeConfig withAutoReAdd(boolean enabled) {
+    return changed(draft -> draft.autoReAdd = enabled);
+  }
+
   private NodeConfig changed(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
@@ -194,7 +233,8 @@ public record NodeConfig(
         allowed,
         draft.targets,
         draft.diskTimeout,
-        draft.settings);
+        draft.settings,
+        draft.autoReAdd);
   }
 
   /** What a copy can have otherwise; it begins with the values of this one. */
@@ -208,5 +248,6 @@ public record NodeConfig(
     TargetConfig targets = targets();
     Duration diskTimeout = diskTimeout();
     Map<String, Object> settings = settings();
+    boolean autoReAdd = autoReAdd();
   }
 }

@@ -29,6 +29,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Optional;
 import java.util.OptionalInt;
 import picocli.CommandLine.Command;
@@ -150,6 +151,15 @@ public final class NodeCommand extends DiskSubcommand {
               + " unresponsive for 60s or refuses connections for 30s.")
   private Optional<String> diskTimeout;
 
+  @Option(
+      names = "--auto-re-add",
+      paramLabel = "on|off",
+      description =
+          "Re-add a disk automatically when it returns after a timeout, a lost connection, a"
+              + " shutdown of its server or a full file system. The default is on. A shared array"
+              + " does so only if this is on for all nodes that use it.")
+  private Optional<String> autoReAdd;
+
   @Mixin private ClusterOptions cluster;
 
   @Option(
@@ -229,7 +239,8 @@ public final class NodeCommand extends DiskSubcommand {
               sessions(),
               targets),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
-          NodeFile.keysOf(spec().commandLine().getParseResult()));
+          NodeFile.keysOf(spec().commandLine().getParseResult()),
+          autoReAdd.map(NodeCommand::autoReAdd).orElse(true));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -260,6 +271,14 @@ public final class NodeCommand extends DiskSubcommand {
     } catch (IllegalArgumentException e) {
       throw new IllegalArgumentException("--iscsi takes an address, or host:port, not " + text, e);
     }
+  }
+
+  private static boolean autoReAdd(String text) {
+    return switch (text.toLowerCase(Locale.ROOT)) {
+      case "on", "true" -> true;
+      case "off", "false" -> false;
+      default -> throw new IllegalArgumentException("--auto-re-add takes on or off, not " + text);
+    };
   }
 
   private static Duration diskTimeout(String text) {

@@ -5,6 +5,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
@@ -141,6 +142,11 @@ public final class AnnouncedDisks {
       return Optional.empty();
     }
     return uuid(name).filter(announcement.device()::equals).map(_ -> name);
+  }
+
+  /** Opens an incoming disk read-only, which works even if a faulty member has its address. */
+  public BlockDevice inspect(String disk) throws IOException {
+    return disks.open(disk, new DeviceAccess.ReadOnly());
   }
 
   private Optional<UUID> uuid(String disk) {

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.commands;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.DryRun;
 import io.mirrorctl.core.array.RefusedElsewhere;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
@@ -50,7 +51,10 @@ final class DiskCommands {
   NodeArray add(NodeRequest.Add request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
-    checkStranger(array, request.disk());
+    if (array.has(request.disk())) {
+      DryRun.Entry _ = checkInPlace(array, request);
+      NodeArray _ = change(array, () -> array.members().remove(request.disk()));
+    }
     return give(
         array,
         request.disk(),
@@ -59,9 +63,32 @@ final class DiskCommands {
         (shared, disk) -> shared.add(disk, request.force(), patience(array, disk, listener)));
   }
 
+  /**
+   * Also succeeds if the disk is already back, because the automatic re-add may have been first.
+   */
   NodeArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
+    try {
+      return isActive(array, request.disk()) ? array : reAdd(array, request, listener);
+    } catch (IOException e) {
+      if (isActive(array, request.disk())) {
+        return array;
+      }
+      throw e;
+    }
+  }
+
+  /** Whether the disk is in sync or is being rebuilt. */
+  static boolean isActive(NodeArray array, String disk) {
+    return !array.isOver()
+        && array.status().members().stream()
+            .anyMatch(member -> member.disk().equals(disk) && member.state().receives());
+  }
+
+  private NodeArray reAdd(
+      NodeArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
     if (array.has(request.disk())) {
       return change(array, () -> array.members().reAdd(request.disk()));
     }
@@ -196,10 +223,13 @@ final class DiskCommands {
   String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
     var run = new DryRuns(arrays);
     return switch (change) {
-      case NodeRequest.Add r -> {
-        checkStranger(changeable(r.array()), r.disk());
-        yield about(r.array(), array -> run.add(array, r));
-      }
+      case NodeRequest.Add r ->
+          about(
+              r.array(),
+              array ->
+                  array.has(r.disk())
+                      ? DryRuns.entry(array, r.disk(), checkInPlace(array, r))
+                      : run.add(array, r));
       case NodeRequest.ReAdd r -> about(r.array(), array -> run.reAdd(array, r));
       case NodeRequest.Remove r -> about(r.array(), array -> run.remove(array, r));
       case NodeRequest.Replace r -> about(r.array(), array -> run.replace(array, r));
@@ -238,11 +268,17 @@ final class DiskCommands {
     return array;
   }
 
-  private static void checkStranger(NodeArray array, String disk) throws ArrayException {
-    if (array.has(disk)) {
+  /** Checks a disk at the address of a faulty member, before that member is removed for it. */
+  private DryRun.Entry checkInPlace(NodeArray array, NodeRequest.Add request) throws IOException {
+    if (array.usedDisks().contains(request.disk())) {
       throw ArrayException.failed(
-          "%s is in %s already; a faulty member comes back by re-add"
-              .formatted(disk, array.name()));
+          "%s is in %s already; to replace it with a new disk at the same address, fail it first"
+              .formatted(request.disk(), array.name()));
+    }
+    try (BlockDevice disk = announcements.inspect(request.disk())) {
+      return array.members().dryRun().addInPlace(disk, request.force());
+    } catch (ArrayException e) {
+      throw e.about(array.name());
     }
   }
 

@@ -32,6 +32,9 @@ record DryRuns(NodeArrays arrays) {
   }
 
   String reAdd(NodeArray array, NodeRequest.ReAdd request) throws IOException {
+    if (DiskCommands.isActive(array, request.disk())) {
+      return "%s is not faulty, so nothing would change".formatted(request.disk());
+    }
     if (array.has(request.disk())) {
       return entry(array, request.disk(), dryRun(array).reAdd(request.disk()));
     }
@@ -40,7 +43,7 @@ record DryRuns(NodeArrays arrays) {
     }
   }
 
-  private static String entry(NodeArray array, String disk, DryRun.Entry entry) {
+  static String entry(NodeArray array, String disk, DryRun.Entry entry) {
     ArrayStatus status = array.status();
     String size = ByteSize.text(status.sizeSectors() * SectorRange.SECTOR_BYTES);
     return switch (entry) {

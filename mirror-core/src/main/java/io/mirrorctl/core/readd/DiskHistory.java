@@ -1,0 +1,121 @@
+package io.mirrorctl.core.readd;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSortedSet;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/**
+ * What the {@link FailureRecord} stores about one disk.
+ *
+ * @param failure its current failure, with the cause {@code NONE} while the disk is in use
+ * @param failureTimes when it failed recently, in seconds since the epoch
+ * @param readyNodes the incarnations of the nodes that agree to re-add it now
+ * @param lastError why the last automatic re-add failed, or an empty string
+ * @param refused whether that error protects data on the disk, so that an operator must decide
+ */
+public record DiskHistory(
+    DiskId disk,
+    DiskFailure failure,
+    ImmutableList<Long> failureTimes,
+    ImmutableSortedSet<Long> readyNodes,
+    String lastError,
+    boolean refused) {
+  private static final int MAX_RETURNS = 5;
+  private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
+  private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
+
+  public DiskHistory {
+    lastError = FailureRecord.singleLine(lastError);
+  }
+
+  DiskHistory(DiskId disk, DiskFailure failure, ImmutableList<Long> failureTimes) {
+    this(disk, failure, failureTimes, ImmutableSortedSet.of(), "", false);
+  }
+
+  public FailureCause cause() {
+    return failure.cause();
+  }
+
+  /** Returns how long the disk must respond before a re-add. Each recent failure doubles this. */
+  public Duration stableTime() {
+    int doublings = cause() == FailureCause.SHUTDOWN ? 0 : failureTimes.size() - 1;
+    return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RETURNS));
+  }
+
+  /** Applies a report, which may be late or repeat that of another node. */
+  DiskHistory failed(DiskId reported, DiskFailure report, Instant now) {
+    if (report.precedes(failure)) {
+      return this;
+    }
+    ImmutableList<Long> times =
+        report.cause() == FailureCause.SHUTDOWN
+            ? countedTimes()
+            : timesIncluding(now.getEpochSecond());
+    DiskHistory next =
+        cause() == FailureCause.NONE || failure.precedes(report)
+            ? new DiskHistory(reported, report, times)
+            : with(failure.combinedWith(report));
+    return next.isFlapping() ? next.withCause(FailureCause.FLAPPING) : next;
+  }
+
+  /** Only timeouts stall clients, so planned restarts and a full disk never count as flapping. */
+  private boolean isFlapping() {
+    return cause() == FailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
+  }
+
+  private ImmutableList<Long> timesIncluding(long now) {
+    Stream<Long> recent =
+        countedTimes().stream()
+            .filter(time -> Math.abs(now - time) < FLAPPING_WINDOW.toSeconds())
+            .limit(MAX_RETURNS);
+    return Stream.concat(Stream.of(now), recent).collect(toImmutableList());
+  }
+
+  /** The count restarts when an operator has had to re-add the disk. */
+  private ImmutableList<Long> countedTimes() {
+    return cause() == FailureCause.NONE || cause().isTransient()
+        ? failureTimes
+        : ImmutableList.of();
+  }
+
+  /** Ends the failure, unless it happened after this event count. */
+  DiskHistory inUse(DiskId current, long events) {
+    boolean unchanged = cause() == FailureCause.NONE && disk.number() == current.number();
+    return unchanged || events < failure.after()
+        ? this
+        : new DiskHistory(
+            current, new DiskFailure(FailureCause.NONE, events, events), countedTimes());
+  }
+
+  /** Adds a cause to the current failure. */
+  public DiskHistory withCause(FailureCause cause) {
+    return with(failure.combinedWith(new DiskFailure(cause, failure.before(), failure.after())));
+  }
+
+  /** Keeps the failure valid if a re-add writes this event count and is then interrupted. */
+  public DiskHistory extendedTo(long events) {
+    return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));
+  }
+
+  private DiskHistory with(DiskFailure next) {
+    return new DiskHistory(disk, next, failureTimes, readyNodes, lastError, refused);
+  }
+
+  DiskHistory withDisk(DiskId identified) {
+    return new DiskHistory(identified, failure, failureTimes, readyNodes, lastError, refused);
+  }
+
+  public DiskHistory withReadyNodes(Set<Long> nodes) {
+    return new DiskHistory(
+        disk, failure, failureTimes, ImmutableSortedSet.copyOf(nodes), lastError, refused);
+  }
+
+  public DiskHistory withLastError(String error, boolean protectsData) {
+    return new DiskHistory(disk, failure, failureTimes, readyNodes, error, protectsData);
+  }
+}

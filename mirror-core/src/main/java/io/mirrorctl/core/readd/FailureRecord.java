@@ -1,0 +1,178 @@
+package io.mirrorctl.core.readd;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.base.CharMatcher;
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSortedSet;
+import io.mirrorctl.core.env.Lines;
+import java.lang.System.Logger.Level;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
+
+/**
+ * The persistent record of why the disks of one array failed. A superblock shows only that a disk
+ * is out, not whether an operator wants it to stay out.
+ *
+ * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
+ * therefore safe: the disks then wait for an operator.
+ *
+ * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
+ * @param disks the entries, with the most recently changed one last
+ */
+public record FailureRecord(
+    ImmutableSortedSet<Long> enabledNodes, ImmutableList<DiskHistory> disks) {
+  public static final FailureRecord EMPTY =
+      new FailureRecord(ImmutableSortedSet.of(), ImmutableList.of());
+
+  private static final System.Logger LOG = System.getLogger(FailureRecord.class.getName());
+  private static final String KIND = "mirrorctl-failures";
+  private static final int VERSION = 1;
+
+  // Together, these limits keep the record within the size that ZooKeeper records may have.
+  private static final int MAX_DISKS = 20;
+  private static final int MAX_TEXT_LENGTH = 500;
+
+  /** Returns the entry of the disk with this device UUID. */
+  public Optional<DiskHistory> find(UUID device) {
+    return disks.stream().filter(entry -> entry.disk().uuid().equals(device)).findFirst();
+  }
+
+  /** Returns the disk that had this number most recently, or a placeholder. */
+  public DiskId diskWithNumber(int number) {
+    return disks.stream()
+        .filter(entry -> entry.disk().number() == number)
+        .max(Comparator.comparingLong(entry -> entry.failure().after()))
+        .map(DiskHistory::disk)
+        .orElse(DiskId.unidentified(number));
+  }
+
+  /** Records a failure. Reports may be repeated, and may arrive in any order. */
+  public FailureRecord failed(DiskId disk, DiskFailure report, Instant now) {
+    return with(entryOf(disk, report.before()).failed(disk, report, now));
+  }
+
+  /** Records that a disk is in use at this event count. */
+  public FailureRecord inUse(DiskId disk, long events) {
+    return with(entryOf(disk, events).inUse(disk, events));
+  }
+
+  private DiskHistory entryOf(DiskId disk, long events) {
+    return find(disk.uuid())
+        .orElse(
+            new DiskHistory(
+                disk, new DiskFailure(FailureCause.NONE, events, events), ImmutableList.of()));
+  }
+
+  /** Replaces the placeholder for this disk's number, if there is one. */
+  public FailureRecord identified(DiskId disk) {
+    Optional<DiskHistory> placeholder = find(DiskId.unidentified(disk.number()).uuid());
+    if (placeholder.isEmpty()) {
+      return this;
+    }
+    FailureRecord rest = without(placeholder.get()::equals);
+    return find(disk.uuid()).isPresent() ? rest : rest.with(placeholder.get().withDisk(disk));
+  }
+
+  /** Changes an entry, unless it describes a different failure or cause by now. */
+  public FailureRecord update(DiskHistory seen, UnaryOperator<DiskHistory> change) {
+    return current(seen).map(change).map(this::with).orElse(this);
+  }
+
+  /** Returns the current version of an entry, if it still describes the same failure and cause. */
+  public Optional<DiskHistory> current(DiskHistory seen) {
+    return find(seen.disk().uuid())
+        .filter(now ->
+            now.cause() == seen.cause() && now.failure().before() == seen.failure().before());
+  }
+
+  public FailureRecord withEnabledNodes(Collection<Long> nodes) {
+    return new FailureRecord(ImmutableSortedSet.copyOf(nodes), disks);
+  }
+
+  /** Removes the matching entries. */
+  public FailureRecord without(Predicate<DiskHistory> obsolete) {
+    return new FailureRecord(
+        enabledNodes, disks.stream().filter(obsolete.negate()).collect(toImmutableList()));
+  }
+
+  private FailureRecord with(DiskHistory entry) {
+    if (disks.contains(entry)) {
+      return this;
+    }
+    List<DiskHistory> next = new ArrayList<>(disks);
+    next.removeIf(old -> old.disk().uuid().equals(entry.disk().uuid()));
+    next.add(entry);
+    return new FailureRecord(
+        enabledNodes,
+        ImmutableList.copyOf(next.subList(Math.max(0, next.size() - MAX_DISKS), next.size())));
+  }
+
+  static String singleLine(String text) {
+    return CharMatcher.javaIsoControl()
+        .replaceFrom(text.substring(0, Math.min(text.length(), MAX_TEXT_LENGTH)), '?');
+  }
+
+  /** Returns the stored form. */
+  public String encode() {
+    var text = new Lines.Writer(KIND, VERSION);
+    enabledNodes.forEach(node -> text.line("node", node));
+    for (DiskHistory entry : disks) {
+      text.line("disk", entry.disk().uuid(), entry.disk().number());
+      text.line("name", entry.disk().name());
+      text.line("failure", entry.cause(), entry.failure().before(), entry.failure().after());
+      entry.failureTimes().forEach(time -> text.line("failed-at", time));
+      entry.readyNodes().forEach(node -> text.line("ready", node));
+      if (!entry.lastError().isEmpty()) {
+        text.line(entry.refused() ? "refused" : "error", entry.lastError());
+      }
+    }
+    return text.toString();
+  }
+
+  /** Parses the stored form. A damaged record, or one of a later version, counts as empty. */
+  public static FailureRecord decode(String text) {
+    try {
+      return Lines.read(text, KIND, VERSION, FailureRecord::read);
+    } catch (IllegalArgumentException e) {
+      LOG.log(
+          Level.WARNING,
+          "the record of disk failures is unreadable ({0}); disks that are faulty now need mirrorctl re-add",
+          e.getMessage());
+      return EMPTY;
+    }
+  }
+
+  private static FailureRecord read(Lines lines) {
+    FailureRecord record = EMPTY.withEnabledNodes(numbers(lines, "node"));
+    while (lines.at("disk")) {
+      List<String> id = lines.words("disk", 2);
+      var disk =
+          new DiskId(UUID.fromString(id.get(0)), Integer.parseInt(id.get(1)), lines.value("name"));
+      List<String> words = lines.words("failure", 3);
+      var failure =
+          new DiskFailure(
+              lines.named(words.get(0), FailureCause.class),
+              Long.parseLong(words.get(1)),
+              Long.parseLong(words.get(2)));
+      var times = ImmutableList.copyOf(numbers(lines, "failed-at"));
+      var ready = ImmutableSortedSet.copyOf(numbers(lines, "ready"));
+      boolean refused = lines.at("refused");
+      String key = refused ? "refused" : "error";
+      String error = lines.at(key) ? lines.value(key) : "";
+      record = record.with(new DiskHistory(disk, failure, times, ready, error, refused));
+    }
+    return record;
+  }
+
+  private static List<Long> numbers(Lines lines, String key) {
+    return lines.all(key, 1, words -> Long.parseLong(words.getFirst()));
+  }
+}

@@ -1,0 +1,16 @@
+package io.mirrorctl.core.readd;
+
+import java.io.IOException;
+import java.util.function.UnaryOperator;
+
+/** Stores the {@link FailureRecord} of one array for all nodes that use the array. */
+@FunctionalInterface
+public interface FailureStore {
+  /**
+   * Changes the record atomically and returns the result. An unchanged record is not written. This
+   * method may block, and any thread may call it.
+   *
+   * @param change is applied again if another node has changed the record concurrently
+   */
+  FailureRecord update(UnaryOperator<FailureRecord> change) throws IOException;
+}

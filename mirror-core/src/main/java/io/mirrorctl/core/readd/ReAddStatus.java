@@ -1,0 +1,19 @@
+package io.mirrorctl.core.readd;
+
+/**
+ * Explains whether a faulty or missing member will be re-added automatically.
+ *
+ * @param disk its path or URL
+ * @param reason a human-readable clause, which includes the command if one is needed
+ */
+public record ReAddStatus(String disk, FailureCause cause, State state, String reason) {
+  /** The progress of the automatic re-add. */
+  public enum State {
+    /** The disk will be re-added when it is usable again on all nodes. */
+    WAITING,
+    /** The disk responds, and its rebuild is about to start. */
+    RETURNING,
+    /** The disk stays out until an operator acts. */
+    MANUAL
+  }
+}

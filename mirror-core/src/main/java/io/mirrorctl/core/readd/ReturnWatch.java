@@ -1,0 +1,97 @@
+package io.mirrorctl.core.readd;
+
+import io.mirrorctl.core.env.Env;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Tracks, for one failure of one disk, how long this node has been able to read the disk again and
+ * when the next re-add may be attempted. Probes run in the background, one at a time, so that a
+ * disk that hangs does not delay the others.
+ *
+ * <p>Threading: one thread at a time. No method blocks.
+ */
+public final class ReturnWatch {
+  /** The probe interval for a disk that is stable but cannot be re-added yet. */
+  private static final long RECHECK_MILLIS = 10_000;
+
+  private static final long MAX_RETRY_MILLIS = 60_000;
+
+  /** A full disk is retried more often, because nothing signals that space was freed. */
+  private static final long MAX_SPACE_RETRY_MILLIS = 10_000;
+
+  private final DiskLocator locator;
+  private final Env env;
+  private @Nullable CompletableFuture<Optional<DiskId>> probe;
+  private Optional<DiskId> found = Optional.empty();
+  private long foundAt;
+  private long probedAt;
+  private long confirmedAt;
+  private long retryMillis;
+  private long attemptedAt;
+
+  public ReturnWatch(DiskLocator locator, Env env) {
+    this.locator = locator;
+    this.env = env;
+  }
+
+  /** Collects the result of the previous probe, and starts another one if it is due. */
+  public void poll(DiskId disk, Duration stableTime) {
+    long now = env.millis();
+    if (probe != null) {
+      if (!probe.isDone()) {
+        if (now - probedAt > RECHECK_MILLIS) {
+          reset();
+        }
+        return;
+      }
+      CompletableFuture<Optional<DiskId>> completed = probe;
+      probe = null;
+      if (found.isEmpty()) {
+        foundAt = probedAt;
+      }
+      found = now - probedAt > RECHECK_MILLIS ? Optional.empty() : completed.join();
+      confirmedAt = probedAt;
+    }
+    if (!isStableFor(stableTime) || now - probedAt >= RECHECK_MILLIS) {
+      DiskId wanted = found.orElse(disk);
+      probedAt = now;
+      probe = CompletableFuture.supplyAsync(() -> locator.probe(wanted), env::ioWhenPossible);
+    }
+  }
+
+  /** Records that the disk is unusable at the moment. */
+  public void reset() {
+    found = Optional.empty();
+    if (probe != null && probe.isDone()) {
+      probe = null;
+    }
+  }
+
+  /** Returns the disk if the last probe found it. */
+  public Optional<DiskId> found() {
+    return found;
+  }
+
+  /** Whether all probes have succeeded for at least this long. */
+  public boolean isStableFor(Duration time) {
+    return found.isPresent() && confirmedAt - foundAt >= time.toMillis();
+  }
+
+  /** Whether the backoff after the last attempt has elapsed. */
+  public boolean isAttemptDue() {
+    return retryMillis == 0 || env.millis() - attemptedAt >= retryMillis;
+  }
+
+  /** Doubles the time until the next attempt. */
+  public void backOff(FailureCause cause) {
+    attemptedAt = env.millis();
+    retryMillis =
+        Math.clamp(
+            2 * retryMillis,
+            1000,
+            cause == FailureCause.NO_SPACE ? MAX_SPACE_RETRY_MILLIS : MAX_RETRY_MILLIS);
+  }
+}

@@ -1,0 +1,287 @@
+package io.mirrorctl.dlm.simulation;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.core.simulation.SimFault;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.simulation.Moments.Moment;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.BooleanSupplier;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Scripted schedules for the automatic re-add and each of its guards, in a simulated cluster. */
+@ExtendWith(Silent.class)
+class AutomaticReAddTest {
+  private static final Duration LIMIT = Duration.ofMinutes(1);
+
+  /** Several times as long as a re-add takes after a first failure. */
+  private static final Duration LONG_ENOUGH = Duration.ofSeconds(16);
+
+  private static final SectorRange DATA =
+      SectorRange.ofLength(World.DATA / 512, World.ARRAY_SECTORS);
+
+  private final Simulation simulation = new Simulation(6);
+  private final World world =
+      new World(Profile.find("unattended").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private SharedDisk disk;
+  private Host first;
+  private Host last;
+
+  private interface Command {
+    void run(ClusterArray array) throws IOException;
+  }
+
+  @BeforeEach
+  void start() throws IOException {
+    world.begin();
+    disk = world.disks().getFirst();
+    first = world.hosts().getFirst();
+    last = world.hosts().getLast();
+    awaitService();
+    for (SharedDisk extra : world.disks().subList(2, world.disks().size())) {
+      run(
+          first,
+          array -> {
+            array.array().members().fail(extra.name());
+            array.array().members().growMembers(2);
+          });
+    }
+  }
+
+  private void await(String what, BooleanSupplier condition) {
+    assertThat(simulation.runUntil(condition, LIMIT)).as(what).isTrue();
+  }
+
+  private void awaitService() {
+    world.hosts().forEach(Host::beginToServe);
+    await(
+        "all nodes serve",
+        () ->
+            world.hosts().stream().allMatch(host -> host.array().isPresent() && host.hasServed()));
+  }
+
+  private void run(Host host, Command command) {
+    CompletableFuture<Void> done =
+        host.life()
+            .orElseThrow()
+            .ask(() -> {
+              command.run(host.array().orElseThrow());
+              return null;
+            });
+    await("the command ends", done::isDone);
+    done.join();
+  }
+
+  private void failWith(SimFault fault) {
+    disk.fail(fault);
+    await("the disk is failed", () -> !world.bitmaps().isInUse(disk));
+    awaitService();
+  }
+
+  private void unplug() {
+    failWith(SimFault.everything(IoFailure.GONE));
+  }
+
+  private void restart(Host host) {
+    host.kill();
+    host.restart();
+    awaitService();
+  }
+
+  private void awaitReturn() {
+    await("the disk is re-added", () -> world.bitmaps().isInSync(disk));
+    awaitService();
+  }
+
+  private byte[] superblock() {
+    return disk.storage().peek(World.SUPERBLOCK, 512);
+  }
+
+  private ReAddStatus assertStaysOut(Duration time) {
+    byte[] before = superblock();
+    simulation.run(time);
+    assertThat(Arrays.equals(superblock(), before)).as("the disk stays out").isTrue();
+    return first.array().orElseThrow().array().reAdd().status().stream()
+        .filter(status -> status.disk().equals(disk.name()))
+        .findFirst()
+        .orElseThrow();
+  }
+
+  private ReAddStatus assertNeedsOperator() {
+    disk.heal();
+    ReAddStatus status = assertStaysOut(LONG_ENOUGH);
+    assertThat(status.state()).isEqualTo(ReAddStatus.State.MANUAL);
+    return status;
+  }
+
+  @Test
+  void redundancyReturnsAfterASecondFailureDuringTheRebuild() {
+    unplug();
+    disk.heal();
+    world
+        .moments()
+        .await(
+            Optional.empty(),
+            Moment.FILLING,
+            2,
+            host -> {
+              host.crash();
+              disk.fail(SimFault.everything(IoFailure.GONE));
+            });
+    await(
+        "the rebuild begins",
+        () -> world.hosts().stream().anyMatch(host -> host.process().isKilled()));
+    await("the disk fails again", () -> !world.bitmaps().isInUse(disk));
+    world.end();
+  }
+
+  @Test
+  void theCauseSurvivesARestartOfAllNodesWithoutTheDisk() {
+    unplug();
+    world.hosts().forEach(host -> host.ways().cut(disk));
+    world.powerCut();
+    world.hosts().forEach(Host::restart);
+    awaitService();
+    disk.heal();
+    world.hosts().forEach(host -> host.ways().restore(disk));
+    awaitReturn();
+    world.end();
+  }
+
+  @Test
+  void aDiskWithMediumErrorsStaysOut() {
+    failWith(SimFault.writes(DATA, IoFailure.MEDIUM));
+    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.DISK_ERROR);
+  }
+
+  @Test
+  void failCancelsTheReAddOfAFaultyDisk() {
+    unplug();
+    run(last, array -> array.array().members().fail(disk.name()));
+    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.OPERATOR);
+
+    run(last, array -> array.array().members().reAdd(disk.name()));
+    awaitReturn();
+    unplug();
+    disk.heal();
+    awaitReturn();
+  }
+
+  @Test
+  void failWinsAgainstAReAddInProgress() {
+    unplug();
+    disk.heal();
+    byte[] before = superblock();
+    await("the re-add begins", () -> !Arrays.equals(superblock(), before));
+    Host follower = first.array().orElseThrow().slot() == 0 ? last : first;
+    run(follower, array -> array.array().members().fail(disk.name()));
+    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.OPERATOR);
+  }
+
+  @Test
+  void aRemovalByAnEarlierReleaseCancelsTheReAdd() {
+    last.actAsEarlierRelease(true);
+    restart(last);
+    unplug();
+    run(last, array -> array.array().members().remove(disk.name()));
+    last.kill();
+    disk.heal();
+    simulation.run(LONG_ENOUGH);
+    assertThat(world.bitmaps().isInUse(disk)).as("the disk stays out").isFalse();
+  }
+
+  @Test
+  void aRecordedCauseCountsForOneFailureOnly() {
+    unplug();
+    restartAll(true);
+    run(first, array -> array.array().members().reAdd(disk.name()));
+    awaitReturn();
+    run(first, array -> array.array().members().fail(disk.name()));
+    restartAll(false);
+    assertThat(assertNeedsOperator().reason()).contains("since its failure was recorded");
+  }
+
+  private void restartAll(boolean earlierRelease) {
+    world.hosts().forEach(Host::kill);
+    disk.heal();
+    world.hosts().forEach(host -> host.actAsEarlierRelease(earlierRelease));
+    world.hosts().forEach(Host::restart);
+    awaitService();
+  }
+
+  @Test
+  void aNodeOfAnEarlierReleaseSuspendsTheReAdd() {
+    unplug();
+    last.actAsEarlierRelease(true);
+    last.ways().cut(disk);
+    restart(last);
+    last.ways().restore(disk);
+    assertThat(assertNeedsOperator().reason()).contains("earlier release");
+    last.actAsEarlierRelease(false);
+    restart(last);
+    awaitReturn();
+  }
+
+  @Test
+  void anUnstableLinkOfOneNodeDelaysTheReAdd() {
+    unplug();
+    disk.heal();
+    for (int i = 0; i < 8; i++) {
+      last.ways().cut(disk);
+      var _ = assertStaysOut(Duration.ofMillis(1100));
+      last.ways().restore(disk);
+      var _ = assertStaysOut(Duration.ofMillis(1900));
+    }
+    awaitReturn();
+  }
+
+  @Test
+  void aFlappingDiskBacksOffAndIsLockedOut() {
+    for (int i = 0; i < 5; i++) {
+      unplug();
+      disk.heal();
+      var _ = assertStaysOut(Duration.ofSeconds(2L << i));
+      awaitReturn();
+    }
+    unplug();
+    disk.heal();
+    assertThat(assertStaysOut(Duration.ofSeconds(70)).cause()).isEqualTo(FailureCause.FLAPPING);
+  }
+
+  @Test
+  void readErrorsOfTheInSyncDiskProtectTheOldCopy() {
+    unplug();
+    SharedDisk source = world.disks().get(1);
+    source.fail(SimFault.reads(SectorRange.ofLength(DATA.start(), 1), IoFailure.MEDIUM));
+    run(
+        last,
+        array ->
+            assertThatThrownBy(() -> array.device().read(0, ByteBuffer.allocate(512)))
+                .isInstanceOf(IOException.class));
+    assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.SOURCE_ERRORS);
+  }
+
+  @Test
+  void aFullDiskReturnsOnlyAfterATrialWriteSucceeds() {
+    failWith(SimFault.writes(DATA, IoFailure.NO_SPACE));
+    ReAddStatus status = assertStaysOut(LONG_ENOUGH);
+    assertThat(status.cause()).isEqualTo(FailureCause.NO_SPACE);
+    assertThat(status.state()).isEqualTo(ReAddStatus.State.WAITING);
+    disk.heal();
+    awaitReturn();
+    world.end();
+  }
+}
