@@ -211,3 +211,36 @@ tests:
             exp_annotations:
               summary: The recovery of vol is paused
               description: To resume it, run mirrorctl sync vol --resume
+
+  - name: the list of problems decides, and planned work raises no alert
+    interval: 15s
+    input_series:
+      - {series: 'mirrorctl_health_status{instance="a"}', values: 2x20}
+      - {series: 'mirrorctl_array_degraded{instance="a", array="vol"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", array="vol", subject="s", code="array-degraded", severity="info"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", array="vol", subject="s", code="io-stalled", severity="critical"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", array="vol", subject="s", code="io-errors", severity="critical"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", array="vol", subject="s", code="spare-unavailable", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MirrorArrayDegraded}
+      - eval_time: 2m
+        alertname: MirrorRequestsHang
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, array: vol}
+            exp_annotations:
+              summary: Requests to vol on a are stalled
+              description: mirrorctl why vol shows what is blocking the requests.
+      - eval_time: 2m
+        alertname: MirrorProblemCritical
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, array: vol, subject: s, code: io-errors}
+            exp_annotations:
+              summary: a reports io-errors for s
+              description: mirrorctl status shows the cause and the remedy.
+      - eval_time: 2m
+        alertname: MirrorProblemWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, array: vol, subject: s, code: spare-unavailable}
+            exp_annotations:
+              summary: a reports spare-unavailable for s
+              description: mirrorctl status shows the cause and the remedy.

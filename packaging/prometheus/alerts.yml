@@ -1,4 +1,5 @@
 # Alerting rules for mirrorctl. List this file under rule_files in prometheus.yml, and name the scrape job mirrorctl.
+# Nodes of earlier releases export no mirrorctl_problem. The "unless" clauses keep their alerts working.
 groups:
   - name: mirrorctl
     rules:
@@ -9,7 +10,9 @@ groups:
           summary: "{{ $labels.array }} has failed: no member is in sync"
 
       - alert: MirrorMemberAtRisk
-        expr: mirrorctl_array_members_at_risk > 0
+        expr: |
+          max without (code, severity, subject) (mirrorctl_problem{code="member-at-risk", array!=""})
+          or (mirrorctl_array_members_at_risk > 0 unless on (instance) mirrorctl_health_status)
         labels: {severity: critical}
         annotations:
           summary: "A disk of {{ $labels.array }} would not survive a restart"
@@ -24,7 +27,9 @@ groups:
           description: "mirrorctl why {{ $labels.array }} shows what the array is waiting for."
 
       - alert: MirrorRequestsHang
-        expr: mirrorctl_array_oldest_request_seconds > 10
+        expr: |
+          max without (code, severity, subject) (mirrorctl_problem{code="io-stalled", severity!="info"})
+          or (mirrorctl_array_oldest_request_seconds > 10 unless on (instance) mirrorctl_health_status)
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -46,7 +51,9 @@ groups:
           summary: "{{ $labels.instance }} cannot renew its lease in ZooKeeper, so requests to its clustered arrays are paused"
 
       - alert: MirrorDataDamaged
-        expr: increase(mirrorctl_array_unresolved_blocks_total[1h]) > 0
+        expr: |
+          max without (code, severity, subject) (mirrorctl_problem{code="data-damaged", severity!="info"})
+          or (increase(mirrorctl_array_unresolved_blocks_total[1h]) > 0 unless on (instance) mirrorctl_health_status)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.array }} has blocks that fail their checksums on every disk"
@@ -76,7 +83,9 @@ groups:
           description: "mirrorctl ha status lists the nodes that need their own address in --iscsi."
 
       - alert: MirrorArrayDegraded
-        expr: mirrorctl_array_degraded == 1
+        expr: |
+          max without (code, severity, subject) (mirrorctl_problem{code="array-degraded", severity!="info"})
+          or (mirrorctl_array_degraded == 1 unless on (instance) mirrorctl_health_status)
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -113,3 +122,25 @@ groups:
         annotations:
           summary: "The {{ $labels.action }} of {{ $labels.array }} is paused"
           description: "To resume it, run mirrorctl sync {{ $labels.array }} --resume"
+
+      # This rule covers the problems that have no rule of their own, including those of later releases.
+      - alert: MirrorProblemCritical
+        expr: |
+          mirrorctl_problem{severity="critical",
+            code!~"array-failed|array-overruled|member-at-risk|array-waiting|path-lost|io-stalled|node-halted|lease-expired|data-damaged"}
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }} for {{ $labels.subject }}"
+          description: "mirrorctl status shows the cause and the remedy."
+
+      # This rule covers the problems that have no rule of their own, including those of later releases.
+      - alert: MirrorProblemWarning
+        expr: |
+          mirrorctl_problem{severity="warning",
+            code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }} for {{ $labels.subject }}"
+          description: "mirrorctl status shows the cause and the remedy."

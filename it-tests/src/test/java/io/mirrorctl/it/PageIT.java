@@ -29,14 +29,14 @@ class PageIT {
 
         nodes.node(1).kill();
 
-        browser.await("Node n2 is lost");
-        assertThat(browser.value("document.title")).isEqualTo("Node n2 is lost – n1");
+        browser.await("Node n2 is down.");
+        assertThat(browser.value("document.title")).isEqualTo("Node n2 is down. – n1");
         nodes.node(1).restart();
         browser.await("All is well with 1 array and 2 nodes");
 
         nodes.node(0).kill();
 
-        browser.await("No answer from node n1");
+        browser.await("No response from node n1");
       }
     }
   }

@@ -75,7 +75,7 @@ class WhyIT {
             nodes.change(0, new NodeRequest.Fail("m", disks.get(1).toString()));
             return null;
           });
-      String answer = "the answer of n2 to a message";
+      String answer = "n2 to acknowledge a message";
       Awaitility.await()
           .ignoreExceptions()
           .until(() -> leadsTo(whoBegins(why(nodes), "the command fail m"), answer));
@@ -89,8 +89,8 @@ class WhyIT {
           .ignoreExceptions()
           .untilAsserted(() -> {
             List<Waiter> waiters = why(nodes);
-            Optional<Waiter> request = whoBegins(waiters, "a request of a client");
-            assertThat(leadsTo(request, "the end of a change of the members")).isTrue();
+            Optional<Waiter> request = whoBegins(waiters, "a client request");
+            assertThat(leadsTo(request, "a member change to finish")).isTrue();
             assertThat(request.stream().flatMap(WhyIT::chain).toList())
                 .anySatisfy(one -> {
                   assertThat(one.what()).isEqualTo(answer);

@@ -2,6 +2,7 @@ package io.mirrorctl.cli;
 
 import com.google.common.base.Supplier;
 import com.google.common.base.Suppliers;
+import io.mirrorctl.node.daemon.events.EventFeed;
 import java.util.ResourceBundle;
 import java.util.Set;
 import org.jspecify.annotations.Nullable;
@@ -60,9 +61,10 @@ public final class LateLoggers extends System.LoggerFinder {
       }
     }
 
-    private static boolean isBelowAll(Level level) {
+    private boolean isBelowAll(Level level) {
       String lowest = System.getProperty(LogSetup.LEVEL_PROPERTY);
       return lowest != null
+          && !name.equals(EventFeed.INCIDENT_LOG)
           && QUIET.contains(lowest)
           && level.getSeverity() < Level.WARNING.getSeverity();
     }

@@ -8,6 +8,7 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.ConsoleAppender;
 import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import ch.qos.logback.core.spi.ContextAwareBase;
+import io.mirrorctl.node.daemon.events.EventFeed;
 
 /**
  * The log goes to standard error, from the level on that the system property {@value
@@ -50,6 +51,10 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     Logger root = context.getLogger(Logger.ROOT_LOGGER_NAME);
     root.setLevel(Level.toLevel(level, Level.WARN));
     root.addAppender(appender);
+    if (level.isEmpty()) {
+      context.getLogger(EventFeed.INCIDENT_LOG).setLevel(Level.INFO);
+      context.getLogger("io.mirrorctl.dlm.cluster.Takeover").setLevel(Level.INFO);
+    }
     if (root.getLevel() == Level.WARN) {
       // we report what they warn of, such as a lost connection, in our own words
       context.getLogger("org.apache.curator").setLevel(Level.ERROR);

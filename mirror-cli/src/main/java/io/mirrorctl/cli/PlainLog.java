@@ -1,5 +1,6 @@
 package io.mirrorctl.cli;
 
+import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.StackTraceElementProxy;
@@ -14,16 +15,20 @@ import java.time.format.DateTimeFormatter;
  */
 final class PlainLog extends LayoutBase<ILoggingEvent> {
   private static final DateTimeFormatter TIME =
-      DateTimeFormatter.ofPattern("HH:mm:ss.SSS").withZone(ZoneId.systemDefault());
+      DateTimeFormatter.ofPattern("yyyy-MM-dd HH:mm:ss.SSS").withZone(ZoneId.systemDefault());
 
   @Override
   public String doLayout(ILoggingEvent event) {
     String logger = event.getLoggerName();
+    // Class names help only with debugging, and with messages from libraries.
+    boolean showSource =
+        !logger.startsWith("io.mirrorctl.")
+            || event.getThrowableProxy() != null
+            || !event.getLevel().isGreaterOrEqual(Level.INFO);
     var text = new StringBuilder();
     text.append(TIME.format(event.getInstant()))
         .append(" %-5s ".formatted(event.getLevel()))
-        .append(logger.substring(logger.lastIndexOf('.') + 1))
-        .append(": ")
+        .append(showSource ? logger.substring(logger.lastIndexOf('.') + 1) + ": " : "")
         .append(PlainText.of(event.getFormattedMessage()))
         .append('\n');
     if (event.getThrowableProxy() != null) {

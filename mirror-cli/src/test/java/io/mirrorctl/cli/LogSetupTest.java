@@ -70,7 +70,7 @@ class LogSetupTest {
     assertThat(layout.doLayout(event).lines())
         .allMatch(line ->
             line.matches(
-                "(..:..:...... WARN  Sample: .* is away|\tat .*|(Caused by: )?java.io.IOException: .*)"))
+                "(....-..-.. ..:..:...... WARN  Sample: .* is away|\tat .*|(Caused by: )?java.io.IOException: .*)"))
         .filteredOn(line -> !line.startsWith("\tat "))
         .hasSize(3)
         .allMatch(line ->

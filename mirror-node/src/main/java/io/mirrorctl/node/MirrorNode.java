@@ -8,6 +8,7 @@ import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskChange;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -259,6 +260,13 @@ public final class MirrorNode implements Closeable {
   @Deprecated
   public Closeable listen(Consumer<io.mirrorctl.cli.daemon.NodeEvent> listener) {
     return onEvent(event -> listener.accept(io.mirrorctl.cli.daemon.NodeEvent.of(event)));
+  }
+
+  /**
+   * Returns the problems of this node and its cluster, without waiting for a disk or for ZooKeeper.
+   */
+  public Health health() throws IOException {
+    return node.ask(new NodeRequest.Problems());
   }
 
   /** An array in use: its state, its disks, what is being copied. */

@@ -141,6 +141,12 @@ public final class Nbd {
    */
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
+  /**
+   * A private option with the same data as {@link #OPT_CHECK_PATH}. A disk server sends {@link
+   * #REP_HOST_REPORT} and an acknowledgement.
+   */
+  public static final int OPT_HOST_REPORT = 0x4d52_0010;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -153,6 +159,9 @@ public final class Nbd {
 
   /** A private reply to {@link #OPT_CHECK_PATH}: a human-readable explanation in UTF-8. */
   public static final int REP_PATH_FAULT = 0x4d52_0002;
+
+  /** A private reply to {@link #OPT_HOST_REPORT}: the report in UTF-8. */
+  public static final int REP_HOST_REPORT = 0x4d52_0010;
 
   /** Set in every reply type that is an error. */
   public static final int REP_FLAG_ERROR = 1 << 31;

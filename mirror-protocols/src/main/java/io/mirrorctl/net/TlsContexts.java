@@ -8,6 +8,7 @@ import java.security.KeyStore;
 import java.security.PrivateKey;
 import java.security.cert.CertificateException;
 import java.security.cert.X509Certificate;
+import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
@@ -90,6 +91,16 @@ public final class TlsContexts {
    */
   public static X509Certificate certificate(Path file) throws IOException {
     return Pem.certificates(file).getFirst();
+  }
+
+  /**
+   * Returns when a file stops being usable. A chain expires with its first certificate to expire. A
+   * list of authorities may keep retired ones, so it expires with its last.
+   */
+  public static Instant expiry(Path file) throws IOException {
+    List<X509Certificate> all = Pem.certificates(file);
+    List<Instant> ends = all.stream().map(one -> one.getNotAfter().toInstant()).sorted().toList();
+    return all.getFirst().getBasicConstraints() < 0 ? ends.getFirst() : ends.getLast();
   }
 
   /** Shows this certificate chain to the peer. */

@@ -13,6 +13,7 @@ import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.Status;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.status.Metric;
 import java.io.IOException;
@@ -55,11 +56,18 @@ public final class ReferencePages {
   static ImmutableMap<String, String> texts() {
     var pages = new ReferencePages();
     return ImmutableMap.of(
-        "commands.md", pages.commands(),
-        "configuration.md", pages.configuration(),
-        "events.md", events(),
-        "exit-codes.md", exitCodes(),
-        "metrics.md", metrics());
+        "commands.md",
+        pages.commands(),
+        "configuration.md",
+        pages.configuration(),
+        "events.md",
+        events(),
+        "exit-codes.md",
+        exitCodes(),
+        "metrics.md",
+        metrics(),
+        "problems.md",
+        problems());
   }
 
   private static String page(String title, String... parts) {
@@ -220,6 +228,26 @@ public final class ReferencePages {
                         event.meaning()))));
   }
 
+  private static String problems() {
+    return page(
+        "Problems",
+        """
+        Every [view of a node's health](../monitoring.md) uses these codes. Codes never change, but later releases may add more.
+        The table shows the highest severity of each code. A problem without a dedicated [event](events.md) raises
+        `problem-warning` or `problem-critical`.
+        """,
+        table(
+            "| code | severity | meaning | remedy | event |",
+            Arrays.stream(ProblemCode.values())
+                .map(problem ->
+                    row(
+                        code(problem.toString()),
+                        problem.severity().toString(),
+                        problem.meaning(),
+                        problem.remedy(),
+                        problem.event().map(event -> code(event.toString())).orElse("")))));
+  }
+
   private static String exitCodes() {
     return page(
         "Exit codes",
@@ -256,7 +284,7 @@ public final class ReferencePages {
         """,
         "## node\n",
         metrics(metric -> !metric.name().startsWith(SERVED_DISK)),
-        "## serve-disk\n\nA disk server also exports `mirrorctl_ready`.\n",
+        "## serve-disk\n\nA disk server also exports `mirrorctl_ready`, `mirrorctl_health_status` and `mirrorctl_problem`.\n",
         metrics(metric -> metric.name().startsWith(SERVED_DISK)));
   }
 

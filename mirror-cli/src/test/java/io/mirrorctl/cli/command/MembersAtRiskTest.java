@@ -73,7 +73,9 @@ class MembersAtRiskTest {
   private static void assertReported(NodeRig rig, List<String> alerts) throws Exception {
     Cli.Run status = rig.run("status", "--test");
     assertThat(status.code()).isOne();
-    assertThat(status.out()).contains("[UU]").contains(alerts);
+    assertThat(status.out().replaceAll("\n +\\[member-at-risk].*\n +", " "))
+        .contains("[UU]")
+        .contains(alerts);
     assertThat(rig.run("status", "--json").json().findValue("risks").size()).isEqualTo(3);
     assertThat(rig.run("detail", "m").out()).contains(alerts);
     String metrics = Http.get(rig.node().httpAddress().orElseThrow(), "/metrics").body();

@@ -1,5 +1,7 @@
 package io.mirrorctl.cli.command;
 
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -79,6 +81,15 @@ public final class MetricQueries {
   }
 
   private static List<String> samples(String metrics, String name) {
+    if (name.equals("mirrorctl_problem")) {
+      // A series exists only during its problem. HealthRig compares these labels with those of a
+      // node.
+      return Stream.of(ProblemCode.values())
+          .flatMap(code ->
+              Stream.of(code.severity(), Severity.INFO)
+                  .map(severity -> problem("", code.toString(), severity.toString(), "")))
+          .toList();
+    }
     return metrics
         .lines()
         .filter(line -> line.startsWith(name + "{") || line.startsWith(name + " "))
@@ -94,5 +105,11 @@ public final class MetricQueries {
     return matcher.group(2).startsWith("$")
         ? Stream.of(label)
         : Stream.of(matcher.group(2).split("\\|")).map(value -> label + value + '"');
+  }
+
+  /** Returns the series of a problem, as a node exports it. */
+  static String problem(String array, String code, String severity, String subject) {
+    return "mirrorctl_problem{array=\"%s\",code=\"%s\",severity=\"%s\",subject=\"%s\"}"
+        .formatted(array, code, severity, subject);
   }
 }

@@ -25,7 +25,18 @@ public sealed interface MemberState {
    *
    * @param cause for people
    */
-  record Faulty(String cause) implements MemberState {}
+  record Faulty(String cause) implements MemberState {
+    /** The state of a member whose replacement has been rebuilt. */
+    public static final Faulty REPLACED = new Faulty("replaced");
+
+    /** The text in the cause of a member whose disk server was stopped cleanly. */
+    static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
+
+    /** Returns whether the member left the array because of planned work instead of a fault. */
+    public boolean isPlanned() {
+      return equals(REPLACED) || cause.contains(ANNOUNCED_SHUTDOWN);
+    }
+  }
 
   /** Whether every write goes to a member in this state. */
   default boolean receives() {

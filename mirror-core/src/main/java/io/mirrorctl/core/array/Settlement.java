@@ -281,8 +281,23 @@ final class Settlement {
     if (leg.isFaulty() && !(told && role == Superblock.ROLE_SPARE)) {
       return leg;
     }
+    if (role != Superblock.ROLE_SPARE && isReplaced(leg)) {
+      return leg.with(MemberState.Faulty.REPLACED);
+    }
     return leg.with(
         role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
+  }
+
+  /** Returns whether the member's replacement has become in sync with this change. */
+  private boolean isReplaced(Leg leg) {
+    return before.legs().stream()
+        .filter(other ->
+            other.member() != leg.member() && other.role() == leg.role() && other.isRecovering())
+        .map(other -> own(other.member()))
+        .anyMatch(own ->
+            own != null
+                && own.isActive()
+                && AssemblyPlan.activeState(own) instanceof MemberState.InSync);
   }
 
   private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {

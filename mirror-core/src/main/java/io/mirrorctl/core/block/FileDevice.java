@@ -168,6 +168,11 @@ public final class FileDevice implements KernelDisk {
     return inMemory;
   }
 
+  /** Measures the space of a writable regular file. This can block on the file system. */
+  public Optional<FileSpace> space() throws IOException {
+    return openedPath.space();
+  }
+
   /** Whether I/O goes past the page cache. */
   public boolean direct() {
     return file.direct();

@@ -69,6 +69,10 @@ final class OpenedPath {
     return magic == TMPFS_MAGIC || magic == RAMFS_MAGIC;
   }
 
+  Optional<FileSpace> space() throws IOException {
+    return opened.isRegularFile() && !readOnly ? FileSpace.of(path, opened) : Optional.empty();
+  }
+
   private boolean isPermitted() {
     return Files.isReadable(path) && (readOnly || Files.isWritable(path));
   }

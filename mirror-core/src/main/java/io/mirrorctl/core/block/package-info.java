@@ -20,7 +20,7 @@
  *   <li><b>Files and disks of this host.</b> {@code FileDevice} uses an {@code OpenFile} through
  *       its {@code Descriptor} and {@code BlockingIo}. {@code FileStatus} says what the file is,
  *       and {@code FileLength} whether it was truncated. {@code OpenedPath} checks that its path
- *       still leads to it, and {@code PathMonitor} holds the result.
+ *       still leads to it, and {@code FileSpace}, {@code PathMonitor} holds the result.
  *   <li><b>One user at a time.</b> {@code FileLocks} keeps the {@code DeviceAccess}; {@code
  *       Occupants} and {@code LockHolders} name the other users.
  *   <li><b>Trim and zeroes.</b> {@code Allocation} is a {@code FileAllocation}, {@code

@@ -13,7 +13,7 @@ class CallerWaitTest {
   private static final long FILE_SYSTEM = 8L << 32 | 1;
 
   private static CallerWait of(int mode) {
-    return new CallerWait("disk", new FileStatus(mode, 1, 0, 4096, 253, 7, 8, 1, -1, -1));
+    return new CallerWait("disk", new FileStatus(mode, 1, 0, 0, 4096, 253, 7, 8, 1, -1, -1));
   }
 
   @Test

@@ -143,7 +143,7 @@ final class Takeover {
       array.adopt(gone.getKey());
       array.finishWrite(gone.getKey(), waiting.keySet());
       free(gone.getKey(), gone.getValue().generation());
-      LOG.info("{}: slot {} is taken over", lockspace.name(), gone.getKey());
+      LOG.info("{}: this node has taken over bitmap slot {}", lockspace.name(), gone.getKey());
     }
   }
 

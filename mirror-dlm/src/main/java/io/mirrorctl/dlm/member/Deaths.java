@@ -397,11 +397,10 @@ final class Deaths {
     String why = peers.isGone(member.id()) ? "its session is over" : "it was ejected";
     Duration left = leaseLeft(member);
     if (left.isPositive() && member.state() != ViewMember.State.STOPPING) {
-      return Optional.of(
-          "%s, its lease is surely over in %d ms".formatted(why, left.toMillis() + 1));
+      return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
     }
     if (member.vouched() || ended.contains(member.id())) {
-      return Optional.of(why + ", it is known to write no more");
+      return Optional.of(why + ", it can no longer write");
     }
     if (isSpared(member.id())) {
       return Optional.of(
@@ -412,12 +411,12 @@ final class Deaths {
     return Optional.of(
         switch (said.get(member.id())) {
           case null -> why;
-          case Said.Asked() -> why + ", the fence agent has been asked";
+          case Said.Asked() -> why + ", fencing is in progress";
           case Said.Yes() when !counts() ->
               why + ", " + (isForOthers() ? "the fence agent of another node is asked" : NOBODY);
           case Said.Yes() -> why + ", it is fenced";
           case Said.Writes() -> why + ", " + WRITES;
-          case Said.NotYet(String reason) -> why + ", the fence agent says not yet: " + reason;
+          case Said.NotYet(String reason) -> why + ", fencing has not succeeded yet: " + reason;
         });
   }
 }

@@ -257,7 +257,7 @@ class MembershipTest extends MemberSetup {
     assertThat(one.heard()).doesNotContain("died 2").contains("clean-up 1 []");
     assertThat(numbers(info(one))).containsExactly(1, 2, 3);
     assertThat(one.answer(one.membership().diagnostics()).text())
-        .containsPattern("node 2 .*: quiet, .*its lease is surely over in");
+        .containsPattern("node 2 .*: quiet, .*its lease expires in");
   }
 
   @Test

@@ -84,10 +84,10 @@ class ServicesTest {
     run(1);
     assertThat(diagnostics(one).text())
         .contains("node 1 (incarnation 1): up")
-        .containsPattern("node 2 .*waiting: its session is over, its lease is surely over in \\d");
+        .containsPattern("node 2 .*waiting: its session is over, its lease expires in \\d");
     run(60);
     assertThat(diagnostics(one).text())
-        .contains("its session is over, the fence agent says not yet: the switch does not answer");
+        .contains("its session is over, fencing has not succeeded yet: the switch does not answer");
     assertThat(info(one).active()).hasSize(2);
     assertThat(one.ioRuns()).isTrue();
   }

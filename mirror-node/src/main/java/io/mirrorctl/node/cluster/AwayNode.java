@@ -6,4 +6,7 @@ package io.mirrorctl.node.cluster;
  * @param sinceMillis since when, in milliseconds since 1970; 0 if that is not known
  * @param lost whether it died and is to come back; else it left
  */
-public record AwayNode(String name, int number, long sinceMillis, boolean lost) {}
+public record AwayNode(String name, int number, long sinceMillis, boolean lost) {
+  /** The entry that changes when a node is recorded as lost or is forgotten. */
+  public static final String STORE_PATH = LastSeen.PATH;
+}

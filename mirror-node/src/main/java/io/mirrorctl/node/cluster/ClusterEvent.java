@@ -31,7 +31,7 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
     return new ClusterEvent(
         "unfenced",
         Optional.of(node),
-        "is dead, but its work is not taken over: %s; %s".formatted(why, advice),
+        "is dead, but the takeover is blocked: %s; %s".formatted(why, advice),
         true);
   }
 
@@ -40,7 +40,7 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
   }
 
   static ClusterEvent ioResumed(String node) {
-    return new ClusterEvent("io-resumed", Optional.of(node), "I/O runs again", false);
+    return new ClusterEvent("io-resumed", Optional.of(node), "resumed I/O", false);
   }
 
   static ClusterEvent halted(String node, String reason) {

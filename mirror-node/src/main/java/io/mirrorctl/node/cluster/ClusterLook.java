@@ -29,6 +29,8 @@ public record ClusterLook(
     Optional<LeaseLook> lease,
     List<Peer> peers,
     Optional<View> view) {
+  /** Without a fence command, disk servers fence a node within this time and need no operator. */
+  private static final long DISK_FENCING_MILLIS = 30_000;
 
   /**
    * The view of the cluster.
@@ -70,6 +72,7 @@ public record ClusterLook(
    * @param silentMillis since its last sign of life was seen, or could have been missed
    * @param isSilent whether that is longer than it should be
    * @param waiting what is waited for before it leaves the view
+   * @param needsFencing whether the takeover is blocked until the node has been fenced
    */
   public record Peer(
       String name,
@@ -77,7 +80,8 @@ public record ClusterLook(
       long incarnation,
       long silentMillis,
       boolean isSilent,
-      Optional<String> waiting) {}
+      Optional<String> waiting,
+      boolean needsFencing) {}
 
   static ClusterLook out(String cluster, String zookeeper, Out out) {
     return new ClusterLook(
@@ -97,6 +101,8 @@ public record ClusterLook(
       Diagnostics diagnostics,
       IntFunction<String> names) {
     long length = diagnostics.leaseLength().toMillis();
+    boolean hasFenceCommand =
+        diagnostics.peers().stream().anyMatch(peer -> peer.fenceAgent() == Diagnostics.Agent.YES);
     long left = diagnostics.leaseLeft().toMillis();
     return new ClusterLook(
         cluster,
@@ -106,7 +112,7 @@ public record ClusterLook(
         Optional.of(new LeaseLook(left, length - left, diagnostics.suspended())),
         diagnostics.peers().stream()
             .filter(peer -> !diagnostics.self().equals(Optional.of(peer.node())))
-            .map(peer -> peer(peer, length, names))
+            .map(peer -> peer(peer, length, hasFenceCommand, names))
             .toList(),
         Optional.of(
             new View(
@@ -118,7 +124,8 @@ public record ClusterLook(
   }
 
   /** A lease is renewed four times in its length; a node that has missed two is silent. */
-  private static Peer peer(Diagnostics.Peer peer, long leaseMillis, IntFunction<String> names) {
+  private static Peer peer(
+      Diagnostics.Peer peer, long leaseMillis, boolean hasFenceCommand, IntFunction<String> names) {
     long silent = peer.sinceRenewal().toMillis();
     return new Peer(
         names.apply(peer.node().node()),
@@ -126,6 +133,7 @@ public record ClusterLook(
         peer.node().number(),
         silent,
         2 * silent > leaseMillis,
-        peer.waiting());
+        peer.waiting(),
+        peer.unfenced() && (hasFenceCommand || silent > DISK_FENCING_MILLIS));
   }
 }

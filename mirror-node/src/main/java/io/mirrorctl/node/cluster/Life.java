@@ -139,8 +139,8 @@ final class Life implements ClusterNode.Listener {
         boolean lease = cause.get() == HoldCause.LEASE;
         String why =
             lease
-                ? "I/O waits: ZooKeeper has not renewed the lease"
-                : "I/O waits while the nodes agree on who is there";
+                ? "paused I/O because ZooKeeper has not renewed the lease"
+                : "paused I/O while the nodes agree on the membership";
         events.accept(ClusterEvent.ioHeld(self, why, lease));
       } else if (held) {
         held = false;

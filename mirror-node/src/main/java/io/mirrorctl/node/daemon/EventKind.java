@@ -12,12 +12,16 @@ import java.util.Optional;
  * The events of a node. Scripts rely on names, severities and keys: add events, but change none.
  */
 public enum EventKind {
-  ARRAY_FAILED(Severity.CRITICAL, "When `monitor` starts: no member holds all data."),
+  ARRAY_FAILED(Severity.CRITICAL, "When `monitor` starts: no member is in sync."),
   ARRAY_WAITING(
       Severity.CRITICAL,
-      "When `monitor` starts: a configured array is not in use. `message` says why."),
-  READ_FAILED(Severity.CRITICAL, "No member could read. The client got the error.", "disk"),
-  WRITE_FAILED(Severity.CRITICAL, "No member could write. The client got the error."),
+      "When `monitor` starts: a configured array is not running. `message` contains the reason."),
+  READ_FAILED(
+      Severity.CRITICAL,
+      "A read failed on every member, and the client received the error.",
+      "disk"),
+  WRITE_FAILED(
+      Severity.CRITICAL, "A write failed on every member, and the client received the error."),
   WRONG_DATA(
       Severity.CRITICAL,
       "The disks differ, and none matches its checksum. Clients get an error there, until they write"
@@ -28,8 +32,7 @@ public enum EventKind {
           + " good, `repair` makes the checksum anew."),
   OVERRULED(
       Severity.CRITICAL,
-      "Another owner uses the array, or its last disk with all data is a different one now. Requests"
-          + " fail, and nothing more is written."),
+      "Another owner uses the array, or its last in-sync disk was overwritten or swapped. Requests fail, and nothing more is written."),
   MEMBER_AT_RISK(
       Severity.CRITICAL,
       "`disk` still works but would not survive a restart, for example because its file was deleted."
@@ -37,12 +40,12 @@ public enum EventKind {
       "disk"),
   PATH_LOST(
       Severity.CRITICAL,
-      "This node gave up the array because it cannot reach `disk`. `node` can reach it.",
+      "This node stopped serving the array because it cannot reach `disk`, which `node` can reach.",
       "disk",
       "node"),
   HALTED(
       Severity.CRITICAL,
-      "The node is out of its cluster. Its shared arrays are gone until it is back.",
+      "The node has lost its cluster membership. It serves no shared arrays until it has rejoined.",
       "node"),
   UNFENCED(
       Severity.CRITICAL,
@@ -53,10 +56,22 @@ public enum EventKind {
       "When `monitor` starts: the work of the dead `node` cannot be taken over. `message` says why.",
       "node"),
 
+  PROBLEM_CRITICAL(
+      Severity.CRITICAL,
+      "A critical [problem](problems.md) that has no dedicated event has started. `message` contains its code and remedy."),
+  NODE_UNREACHABLE(
+      Severity.CRITICAL,
+      "The node that `monitor` watches has died, has not responded for 30 seconds, or has been stopped for 15 minutes."),
+  PROBLEM_WARNING(
+      Severity.WARNING,
+      "A [problem](problems.md) that has no dedicated event has started, or planned work has lasted 15 minutes."),
   ARRAY_DEGRADED(
       Severity.WARNING,
-      "When `monitor` starts: a role has no member that holds all data. Later, `member-failed` says so."),
-  MEMBER_FAILED(Severity.WARNING, "A disk is no longer used.", "disk"),
+      "When `monitor` starts: the array has fewer in-sync members than it should. Later failures raise `member-failed`."),
+  MEMBER_FAILED(
+      Severity.WARNING,
+      "A disk is no longer used. The severity is `info` if it was replaced or its disk server announced a shutdown.",
+      "disk"),
   DISK_ANNOUNCED(
       Severity.WARNING,
       "Another node adds `disk` to a shared array, and this node cannot find it. `message` has its"
@@ -74,18 +89,18 @@ public enum EventKind {
       "disk"),
   CHECKSUMS_VOID(
       Severity.WARNING,
-      "The checksums no longer count. `message` says why, and whether they are made anew."),
+      "The checksums are no longer valid. `message` states why, and whether they are recomputed."),
   BAD_BLOCKS(
       Severity.WARNING,
       "The bad-block log of a disk changed. `message` says how many sectors are in it.",
       "disk"),
   UNFLUSHED_WRITES_LOST(
       Severity.WARNING,
-      "A disk came back and may have lost writes. They are copied again.",
+      "A disk reconnected and may have lost unflushed writes, which are copied again.",
       "disk"),
   OTHER_DISK(
       Severity.WARNING,
-      "Another disk is in the place of `disk`, and is not used. `message` says what it has.",
+      "A different disk responds at the address of `disk` and is not used. `message` describes its contents.",
       "disk"),
   LATE_WRITE(
       Severity.WARNING,
@@ -94,7 +109,7 @@ public enum EventKind {
       "node"),
   NODE_DOWN(
       Severity.WARNING,
-      "A node died or was ejected. If it left because somebody stopped it, the severity is `info`.",
+      "A node died or was ejected. The severity is `info` if it was stopped cleanly.",
       "node"),
   INTERLINK_DOWN(
       Severity.WARNING,
@@ -116,14 +131,20 @@ public enum EventKind {
   EVENTS_LOST(
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 
+  PROBLEM_RESOLVED(Severity.INFO, "A warning or a critical problem has ended."),
+  NODE_STOPPING(Severity.INFO, "The node is shutting down on request.", "node"),
+  NODE_REACHABLE(Severity.INFO, "The node that `monitor` watches responds again."),
   ARRAY_ASSEMBLED(Severity.INFO, "An array was started."),
   ARRAY_STOPPED(Severity.INFO, "An array was stopped."),
   MEMBER_ADDED(Severity.INFO, "A disk joined as a spare.", "disk"),
   MEMBER_REMOVED(Severity.INFO, "A disk was removed from the array.", "disk"),
-  MEMBER_IN_SYNC(Severity.INFO, "A disk holds all data.", "disk"),
-  RECOVERY_STARTED(Severity.INFO, "A disk is being filled.", "disk"),
-  SYNC_STARTED(Severity.INFO, "Copying or checking began.", "action"),
-  SYNC_FINISHED(Severity.INFO, "Copying or checking ended. `message` says how.", "action"),
+  MEMBER_IN_SYNC(Severity.INFO, "A disk has a complete copy of the data.", "disk"),
+  RECOVERY_STARTED(Severity.INFO, "The rebuild of a disk has started.", "disk"),
+  SYNC_STARTED(Severity.INFO, "A rebuild, resync, check or repair has started.", "action"),
+  SYNC_FINISHED(
+      Severity.INFO,
+      "A rebuild, resync, check or repair has ended. `message` contains the result.",
+      "action"),
   NODE_UP(Severity.INFO, "A node joined the cluster.", "node"),
   IO_HELD(
       Severity.INFO,
@@ -136,7 +157,7 @@ public enum EventKind {
       Severity.INFO,
       "The node is back in the cluster. An `array-assembled` follows for each array.",
       "node"),
-  LEFT(Severity.INFO, "The node left the cluster because somebody asked it to.", "node"),
+  LEFT(Severity.INFO, "The node left the cluster on request.", "node"),
 
   SUPERBLOCKS_WRITTEN(Severity.DEBUG, "The members or their states have changed.");
 

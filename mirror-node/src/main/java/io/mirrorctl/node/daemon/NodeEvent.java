@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import java.time.Instant;
 import java.util.Optional;
@@ -45,6 +46,9 @@ public record NodeEvent(
 
   /** The event for people, without its name. */
   public String sentence() {
+    if (message.startsWith("[")) {
+      return message; // The text of a problem names its own subject.
+    }
     return Stream.of(array, node.orElse(""), disk.orElse(""), action.orElse(""), message)
         .filter(part -> !part.isEmpty())
         .collect(Collectors.joining(" "));
@@ -63,7 +67,11 @@ public record NodeEvent(
 
   /** How much it matters; the same for a node of any release. */
   public Severity severity() {
-    return EventKind.NODE_DOWN.matches(this) && message.equals(ClusterEvent.LEFT)
+    boolean planned =
+        (EventKind.NODE_DOWN.matches(this) && message.equals(ClusterEvent.LEFT))
+            || (EventKind.MEMBER_FAILED.matches(this)
+                && new MemberState.Faulty(message.replaceFirst("^failed: ", "")).isPlanned());
+    return planned
         ? Severity.INFO
         : EventKind.named(event).map(EventKind::severity).orElse(Severity.INFO);
   }
@@ -77,6 +85,6 @@ public record NodeEvent(
         Optional.empty(),
         Optional.empty(),
         Optional.empty(),
-        count + " events are missing here: they came too fast to be told");
+        count + " events were dropped because the listener was too slow");
   }
 }

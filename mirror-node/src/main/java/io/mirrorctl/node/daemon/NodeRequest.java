@@ -73,6 +73,7 @@ import java.util.OptionalLong;
   @JsonSubTypes.Type(value = NodeRequest.RenewLun.class, name = "renew-lun"),
   @JsonSubTypes.Type(value = NodeRequest.ForgetHead.class, name = "forget-head"),
   @JsonSubTypes.Type(value = NodeRequest.Risks.class, name = "risks"),
+  @JsonSubTypes.Type(value = NodeRequest.Problems.class, name = "problems"),
   @JsonSubTypes.Type(value = NodeRequest.NbdAddresses.class, name = "nbd-addresses"),
   @JsonSubTypes.Type(value = NodeRequest.DiskIo.class, name = "disk-io")
 })
@@ -454,6 +455,12 @@ public sealed interface NodeRequest<A> {
 
   /** Where the node serves its arrays over NBD, as {@code --nbd} names it. */
   record NbdAddresses() implements NodeRequest<List<String>> {}
+
+  /**
+   * Returns the problems of the node and its cluster. Nodes of earlier releases reject this
+   * request.
+   */
+  record Problems() implements NodeRequest<Health> {}
 
   /** Returns, by array, a notice for each member that would not survive a restart. */
   record Risks() implements NodeRequest<Map<String, List<String>>> {}

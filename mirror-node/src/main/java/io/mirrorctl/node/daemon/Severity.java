@@ -2,12 +2,12 @@ package io.mirrorctl.node.daemon;
 
 import java.util.Locale;
 
-/** How much an event matters, from the least to the most; the names are stable. */
+/** The severity of an event or a problem, in ascending order. The names are stable. */
 public enum Severity {
-  DEBUG("bookkeeping, which goes with other events"),
-  INFO("all is well, or somebody wanted it so"),
-  WARNING("clients notice nothing yet, but somebody should look"),
-  CRITICAL("clients wait or get errors, or nobody can take over");
+  DEBUG("internal details that accompany other events"),
+  INFO("normal operation or planned work"),
+  WARNING("clients are not affected yet, but an operator should investigate"),
+  CRITICAL("clients are stalled or receive errors, data is in danger, or a takeover is blocked");
 
   private final String meaning;
 

@@ -9,7 +9,7 @@ import java.util.OptionalLong;
  * Something that waits, and why; the names are the keys of its JSON.
  *
  * @param array that it is about; empty if it is about the node
- * @param who as in "the oldest of 3 requests of clients"
+ * @param who as in "the oldest of 3 client requests"
  * @param what it waits for
  * @param by the party that holds what is waited for, or has to do it
  * @param millis for so long; empty if that is not known

@@ -316,4 +316,25 @@ public final class KnownTargets {
   public List<String> headsWithoutAddress() {
     return heads().withoutAddress();
   }
+
+  /** The path through one of the nodes that serve targets together. */
+  public record HeadPath(String node, List<String> portals, boolean up) {}
+
+  /** Returns the paths to the targets that several nodes serve, including paths that are down. */
+  public List<HeadPath> paths() {
+    return records.stream().noneMatch(TargetRecord::hasMode)
+        ? List.of()
+        : heads().all().values().stream()
+            .map(one ->
+                new HeadPath(
+                    one.entry().node(),
+                    one.entry().portals(),
+                    one.isUp() && !one.entry().portals().isEmpty()))
+            .toList();
+  }
+
+  /** Returns this node's interlink, if it has one. */
+  public Optional<HeadsStatus.Link> link() {
+    return joint().flatMap(ours -> ours.status(Map.of()).link());
+  }
 }

@@ -117,6 +117,20 @@ final class ClientHandshake {
     return Optional.of(choose(Nbd.OPT_GO, structured, OptionalInt.empty()));
   }
 
+  /** Requests the report about the server's host. Servers of earlier releases have none. */
+  String hostReport() throws IOException {
+    byte[] export = uri.export().getBytes(UTF_8);
+    Reply reply =
+        server.ask(
+            Nbd.OPT_HOST_REPORT,
+            ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
+    if (reply.type() != Nbd.REP_HOST_REPORT) {
+      return "";
+    }
+    String report = UTF_8.decode(reply.data()).toString();
+    return server.reply(Nbd.OPT_HOST_REPORT).isAck() ? report : "";
+  }
+
   /** Asks why the export would not survive a restart, and disconnects. */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);

@@ -14,6 +14,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.HostReport;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
@@ -47,7 +48,7 @@ import java.util.Set;
  * <p>Discards and writes of zeroes may have any length; long ones are made in parts, and an error
  * may leave some of them done.
  */
-public final class NbdDevice implements VolatileDevice, FencingDevice {
+public final class NbdDevice implements HostReport, VolatileDevice, FencingDevice {
   /** The longest question for extents; the answer is a part of it anyway. */
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
@@ -178,6 +179,11 @@ public final class NbdDevice implements VolatileDevice, FencingDevice {
   @Override
   public Optional<String> checkPath() throws IOException {
     return pathCheck.check();
+  }
+
+  @Override
+  public String hostReport() {
+    return pathCheck.hostReport();
   }
 
   @Override

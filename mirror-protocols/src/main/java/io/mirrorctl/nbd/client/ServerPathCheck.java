@@ -19,6 +19,7 @@ final class ServerPathCheck {
   private final ClientSession.Setup setup;
   private final ServerLink link;
   private Optional<String> fault = Optional.empty();
+  private volatile String hostReport = "";
   private Deadline expiry;
 
   /** The link's reconnect count when the server rejected the option. An upgrade reconnects. */
@@ -43,7 +44,11 @@ final class ServerPathCheck {
         ClientSocket.call(
             setup.uri().address(),
             deadline,
-            socket -> fault = setup.greet(socket, deadline).checkPath());
+            socket -> {
+              ClientHandshake handshake = setup.greet(socket, deadline);
+              hostReport = handshake.hostReport();
+              fault = handshake.checkPath();
+            });
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.NOT_SUPPORTED) {
           throw e;
@@ -53,5 +58,10 @@ final class ServerPathCheck {
       }
     }
     return fault.map(text -> "on its disk server, " + text);
+  }
+
+  /** Returns the report that came with the last check. */
+  String hostReport() {
+    return hostReport;
   }
 }

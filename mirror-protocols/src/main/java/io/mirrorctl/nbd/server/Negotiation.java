@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.HostReport;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
@@ -200,6 +201,7 @@ final class Negotiation {
             whoIs(option, data, replies);
         case Nbd.OPT_SESSION -> session(data, replies);
         case Nbd.OPT_CHECK_PATH -> checkPath(data, replies);
+        case Nbd.OPT_HOST_REPORT -> hostReport(data, replies);
         case Nbd.OPT_ATTACH -> attach(data, replies);
         default -> {
           foreign = true;
@@ -422,6 +424,15 @@ final class Negotiation {
       return;
     }
     export.get().device().checkPath().ifPresent(replies::pathFault);
+    replies.ack();
+  }
+
+  private void hostReport(OptionData data, OptionReplies replies) throws Malformed {
+    String name = data.string();
+    data.end();
+    if (server.exports().find(name).map(Export::device).orElse(null) instanceof HostReport disk) {
+      replies.hostReport(disk.hostReport());
+    }
     replies.ack();
   }
 

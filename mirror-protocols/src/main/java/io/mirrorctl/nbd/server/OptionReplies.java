@@ -77,9 +77,17 @@ final class OptionReplies {
   }
 
   void pathFault(String text) {
+    string(Nbd.REP_PATH_FAULT, text);
+  }
+
+  void hostReport(String text) {
+    string(Nbd.REP_HOST_REPORT, text);
+  }
+
+  private void string(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     int length = Math.min(bytes.length, Nbd.MAX_STRING);
-    header(Nbd.REP_PATH_FAULT, length);
+    header(type, length);
     out.write(bytes, 0, length);
   }
 

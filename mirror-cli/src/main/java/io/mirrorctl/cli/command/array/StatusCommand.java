@@ -1,5 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.attach.AttachmentProblems;
+import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestOption;
 import io.mirrorctl.cli.command.base.WaitingNotes;
@@ -11,12 +13,17 @@ import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
@@ -24,7 +31,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 
-@Command(name = "status", description = "Show a one-line summary of each array on the node.")
+@Command(name = "status", description = "Show the node's arrays and the problems of the cluster.")
 public final class StatusCommand extends NodeSubcommand {
   private static final CountDownLatch NEVER = new CountDownLatch(1);
 
@@ -54,7 +61,7 @@ public final class StatusCommand extends NodeSubcommand {
     return test.isGiven() && !healthy ? ExitCode.FAILED : ExitCode.DONE;
   }
 
-  /** Prints the status, and returns whether no member is missing or at risk. */
+  /** Prints the status, and returns whether no array is degraded or worse. */
   private boolean look(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
@@ -62,11 +69,44 @@ public final class StatusCommand extends NodeSubcommand {
       arrays = node.status();
     }
     Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
-    console.print(
-        report(
-            console, arrays, risks, targets(), askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
+    Optional<Health> health =
+        askIfKnown(new NodeRequest.Problems())
+            .map(known -> AttachmentProblems.addTo(known, arrays));
+    Report.Builder report =
+        Report.builder()
+            .addAll(
+                report(
+                    console,
+                    arrays,
+                    risks,
+                    health,
+                    targets(),
+                    askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
+    health.ifPresent(known -> report.addAll(HealthReport.of(known, console)));
+    console.print(report.build());
     console.checkOut();
-    return risks.isEmpty() && arrays.stream().allMatch(ArraySummary::hasAllMembers);
+    // Nodes of earlier releases have no list of problems.
+    return health
+        .map(known ->
+            known.problems().stream()
+                .noneMatch(problem -> failsTest(problem, known.node(), arrays)))
+        .orElseGet(() -> risks.isEmpty() && arrays.stream().allMatch(ArraySummary::hasAllMembers));
+  }
+
+  /**
+   * The problems of other nodes count only if they affect the clients of an array that this node
+   * shares with them.
+   */
+  private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
+    boolean critical = problem.severity() == Severity.CRITICAL;
+    if (problem.nodes().contains(node)) {
+      return critical || ProblemCode.ARRAY_DEGRADED.matches(problem);
+    }
+    return critical
+        && arrays.stream()
+            .filter(array -> array.name().equals(problem.array()))
+            .flatMap(array -> array.slots().stream())
+            .anyMatch(slot -> problem.nodes().contains(slot.node()));
   }
 
   /**
@@ -78,6 +118,7 @@ public final class StatusCommand extends NodeSubcommand {
       Console console,
       List<ArraySummary> arrays,
       Map<String, List<String>> risks,
+      Optional<Health> health,
       List<TargetStatus> targets,
       @Nullable DiskIoReport diskIo) {
     Report.Builder report = Report.builder();
@@ -97,8 +138,14 @@ public final class StatusCommand extends NodeSubcommand {
             Tone.BAD);
         continue;
       }
+      Optional<Problem> critical =
+          health.stream()
+              .flatMap(known -> known.local().problems().stream())
+              .filter(problem ->
+                  problem.severity() == Severity.CRITICAL && problem.array().equals(array.name()))
+              .findFirst();
       report.line(
-          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s"
+          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s%s"
               .formatted(
                   array.name(),
                   array.state(),
@@ -110,10 +157,15 @@ public final class StatusCommand extends NodeSubcommand {
                   array.slots().size() > 1 ? "  slots " + ArrayReport.slots(array.slots()) : "",
                   array.sync().map(sync -> "  " + ArrayReport.sync(sync)).orElse(""),
                   alias(array),
-                  lun(TargetReports.text(array.name(), targets))),
-          array.hasAllMembers() ? Tone.PLAIN : array.inSync() > 0 ? Tone.WARNING : Tone.BAD);
-      for (String risk : risks.getOrDefault(array.name(), List.of())) {
-        report.line("  at risk: " + risk, Tone.BAD);
+                  lun(TargetReports.text(array.name(), targets)),
+                  critical.map(problem -> "  CRITICAL: " + problem.code()).orElse("")),
+          critical.isPresent() || array.inSync() == 0
+              ? Tone.BAD
+              : array.hasAllMembers() ? Tone.PLAIN : Tone.WARNING);
+      if (health.isEmpty()) {
+        risks
+            .getOrDefault(array.name(), List.of())
+            .forEach(risk -> report.line("  at risk: " + risk, Tone.BAD));
       }
       array.namesake().ifPresent(notice -> report.line("  note: " + notice, Tone.WARNING));
     }

@@ -64,7 +64,7 @@ public final class WaitingNotes implements AutoCloseable {
     Thread.ofPlatform().daemon().start(asked);
     if (!asked.end.await(SILENT_SECONDS, TimeUnit.SECONDS)) {
       return Optional.of(
-          Waiter.of("this command", "the node at %s to answer".formatted(node.socket()))
+          Waiter.of("this command", "the node at %s to respond".formatted(node.socket()))
               .advising("it may still be starting; see its log"));
     }
     return asked.waiters.stream()

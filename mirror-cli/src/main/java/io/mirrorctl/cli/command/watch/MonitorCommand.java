@@ -1,13 +1,14 @@
 package io.mirrorctl.cli.command.watch;
 
 import io.mirrorctl.cli.command.base.Guess;
+import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.Tone;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
@@ -19,6 +20,7 @@ import java.util.Iterator;
 import java.util.LinkedHashSet;
 import java.util.Optional;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
@@ -96,35 +98,47 @@ public final class MonitorCommand extends NodeSubcommand {
     NodeClient node = node();
     Env env = Env.system();
     try (EventCommands commands =
-        settings.isPresent()
-            ? new EventCommands(settings.get(), node.socket(), console, env)
-            : null) {
+            settings.isPresent()
+                ? new EventCommands(settings.get(), node.socket(), console, env)
+                : null;
+        var watchdog = new NodeWatchdog(node, event -> deliver(event, console, commands), env)) {
       var told = new ToldTroubles();
       NodeClient.Progress<NodeEvent> listener =
           event -> {
-            if (!told.isNew(event) || !isWanted(event)) {
-              return;
+            watchdog.onEvent(event);
+            if (told.isNew(event)) {
+              deliver(event, console, commands);
             }
-            if (isShown(event, console)) {
-              tell(console, event);
-            }
-            if (commands != null) {
-              commands.run(event); // which is of use also when nobody reads
-            } else {
+            if (commands == null) { // A hook is useful even if no process reads the output.
               console.checkOut();
             }
           };
+      watchdog.start();
       while (true) {
         try {
+          env.ioWhenPossible(watchdog::check);
           listen(node, listener, console);
           return ExitCode.DONE;
         } catch (CommandException e) {
+          watchdog.disconnected();
           if (!reconnect || e.code() != ExitCode.NO_NODE) {
             throw e;
           }
           env.sleep(PAUSE);
         }
       }
+    }
+  }
+
+  private void deliver(NodeEvent event, Console console, @Nullable EventCommands commands) {
+    if (!isWanted(event)) {
+      return;
+    }
+    if (isShown(event, console)) {
+      tell(console, event);
+    }
+    if (commands != null) {
+      commands.run(event);
     }
   }
 
@@ -194,16 +208,10 @@ public final class MonitorCommand extends NodeSubcommand {
         .println(
             !console.isForPeople()
                 ? event.toJson()
-                : console.colours() ? tone(event).paint(text(event)) : text(event));
+                : console.colours()
+                    ? HealthReport.tone(event.severity()).paint(text(event))
+                    : text(event));
     console.out().flush();
-  }
-
-  private static Tone tone(NodeEvent event) {
-    return switch (event.severity()) {
-      case DEBUG, INFO -> Tone.PLAIN;
-      case WARNING -> Tone.WARNING;
-      case CRITICAL -> Tone.BAD;
-    };
   }
 
   private static String text(NodeEvent event) {
@@ -225,17 +233,30 @@ public final class MonitorCommand extends NodeSubcommand {
 
     private final Set<Trouble> told = new HashSet<>();
 
-    private record Trouble(String event, String array, String disk, String node) {}
+    private record Trouble(String event, String array, String disk, String node, String code) {}
+
+    /** Returns the problem code that begins the message of a generic problem event. */
+    private static String code(NodeEvent event) {
+      return event.event().startsWith("problem-") ? event.message().split(" ", 2)[0] : "";
+    }
 
     /** Whether an event is news; changes always are. */
     boolean isNew(NodeEvent event) {
       if (BETTER.contains(event.event())) {
         told.removeIf(trouble -> trouble.array().equals(event.array()));
       }
+      if (EventKind.PROBLEM_RESOLVED.matches(event)) {
+        told.removeIf(
+            trouble -> trouble.array().equals(event.array()) && trouble.code().equals(code(event)));
+      }
       boolean first =
           told.add(
               new Trouble(
-                  event.event(), event.array(), event.disk().orElse(""), event.node().orElse("")));
+                  event.event(),
+                  event.array(),
+                  event.disk().orElse(""),
+                  event.node().orElse(""),
+                  code(event)));
       return first || !event.state();
     }
   }

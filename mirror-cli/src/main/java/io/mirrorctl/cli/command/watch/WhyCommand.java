@@ -1,10 +1,14 @@
 package io.mirrorctl.cli.command.watch;
 
+import io.mirrorctl.cli.attach.AttachmentProblems;
+import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitingNotes;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Waiter;
 import java.io.IOException;
@@ -17,7 +21,7 @@ import picocli.CommandLine.Parameters;
     name = "why",
     description = {
       "Explain why requests are blocked and what to do about it.",
-      "The report covers this node, its clients and its running commands."
+      "The report covers this node, its clients and its running commands, followed by the problems of the cluster."
     })
 public final class WhyCommand extends NodeSubcommand {
   @Parameters(
@@ -29,11 +33,27 @@ public final class WhyCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     List<Waiter> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
-    console.print(report(console, waiters));
+    Report.Builder report = Report.builder().addAll(report(console, waiters));
+    List<ArraySummary> arrays = node().status();
+    askIfKnown(new NodeRequest.Problems())
+        .map(known -> AttachmentProblems.addTo(known, arrays))
+        .map(this::relevant)
+        .ifPresent(health -> report.addAll(HealthReport.of(health, console)));
+    console.print(report.build());
     return ExitCode.DONE;
   }
 
-  /** What is waiting for what. */
+  /** Omits the problems of other arrays if the user has named one. */
+  private Health relevant(Health health) {
+    return new Health(
+        health.node(),
+        health.problems().stream()
+            .filter(problem ->
+                problem.array().isEmpty() || name.map(problem.array()::equals).orElse(true))
+            .toList(),
+        health.stale());
+  }
+
   private static Report report(Console console, List<Waiter> waiters) {
     Report.Builder report = Report.builder();
     if (!console.isForPeople()) {

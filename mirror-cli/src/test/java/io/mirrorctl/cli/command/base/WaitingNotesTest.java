@@ -36,7 +36,7 @@ class WaitingNotesTest {
           .formatted(
               WAITER.formatted(
                   "the command stop m",
-                  "n1 to carry it out",
+                  "n1 to execute it",
                   "null",
                   WAITER.formatted("n1", "the answer of n2", "\"look after it\"", "")));
 

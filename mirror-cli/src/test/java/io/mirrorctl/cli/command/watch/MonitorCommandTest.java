@@ -100,7 +100,7 @@ class MonitorCommandTest {
     await("m member-failed*");
     assertThat(told()).containsExactly("m array-degraded*", "m member-failed*");
     assertThat(events().getFirst().get("message").asString())
-        .isEqualTo("is degraded: 1 of 2 members hold all data");
+        .contains("m has 1 of 2 copies", "mirrorctl re-add m " + disks.get(1));
     assertThat(events().getLast().get("disk").asString()).isEqualTo(disks.get(1).toString());
     Awaitility.await()
         .untilAsserted(() ->

@@ -30,8 +30,13 @@ public final class ArrayReports {
    * @param gap what its node's configuration lacks to find it so again
    */
   public static ArrayDetail detail(NodeArray array, SlotNames slots, Optional<String> gap) {
+    return detail(array, slots, slots.sync(array), gap);
+  }
+
+  /** Describes an array whose sync state the caller has already queried. */
+  public static ArrayDetail detail(
+      NodeArray array, SlotNames slots, Optional<SyncState> sync, Optional<String> gap) {
     ArrayStatus status = array.status();
-    Optional<SyncState> sync = slots.sync(array);
     Optional<Checksums.Status> checksums = array.mirror().checksums().status();
     return new ArrayDetail(
         array.name(),

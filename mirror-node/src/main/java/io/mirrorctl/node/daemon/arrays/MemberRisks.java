@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.events.Events;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.lang.System.Logger.Level;
 import java.util.Collection;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -67,16 +68,24 @@ public final class MemberRisks {
     }
   }
 
+  /** A member at risk. The fault is text that follows the disk's name. */
+  public record Risk(String disk, String fault, String advice) {}
+
+  /** Returns the members at risk, sorted by name. */
+  public List<Risk> all() {
+    return monitors.entrySet().stream()
+        .flatMap(disk ->
+            disk.getValue().fault().flatMap(fault -> describe(disk.getKey(), fault)).stream())
+        .sorted(Comparator.comparing(Risk::disk))
+        .toList();
+  }
+
   /**
    * Returns the fault and the advice for each member at risk, as text that follows the disk's name.
    */
   public Map<String, String> byDisk() {
     Map<String, String> risks = new TreeMap<>();
-    monitors.forEach((disk, monitor) ->
-        monitor
-            .fault()
-            .flatMap(fault -> describe(disk, fault))
-            .ifPresent(text -> risks.put(disk.name(), text)));
+    all().forEach(risk -> risks.put(risk.disk(), risk.fault() + " " + risk.advice()));
     return risks;
   }
 
@@ -91,11 +100,6 @@ public final class MemberRisks {
     arrays.forEach(array -> notices.put(array.name(), array.risks().notices()));
     notices.values().removeIf(List::isEmpty);
     return notices;
-  }
-
-  /** Returns whether one of an array's notices reports a member at risk. */
-  public static boolean isRisk(String notice) {
-    return notice.contains(AT_RISK);
   }
 
   private Stream<ArrayStatus.MemberStatus> usedMembers() {
@@ -116,11 +120,11 @@ public final class MemberRisks {
         .sorted();
   }
 
-  private Optional<String> describe(BlockDevice disk, String fault) {
+  private Optional<Risk> describe(BlockDevice disk, String fault) {
     return usedMembers()
         .filter(member -> member.disk().equals(disk.name()))
         .findFirst()
-        .map(member -> AT_RISK + fault + " " + advice(disk, member.state()));
+        .map(member -> new Risk(disk.name(), AT_RISK + fault, advice(disk, member.state())));
   }
 
   private String advice(BlockDevice disk, MemberState state) {

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.cluster.Copier;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -13,9 +14,15 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Which node has which slot of an array.
@@ -28,17 +35,43 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   /** A status without what other nodes do is better than none. */
   private static final Duration PATIENCE = Duration.ofSeconds(1);
 
+  private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
+
   /**
    * What is copied or checked here, or else by another node, if ZooKeeper says so soon. The making
    * of checksums comes last.
    */
   public Optional<SyncState> sync(NodeArray array) {
+    return sync(array, () -> syncElsewhere(array));
+  }
+
+  /**
+   * Returns {@link #sync} of each array. The queries run concurrently and share one short timeout.
+   */
+  public Map<NodeArray, Optional<SyncState>> syncs(Collection<NodeArray> arrays) {
+    Map<NodeArray, Future<Optional<Copier>>> queries = new LinkedHashMap<>();
+    arrays.forEach(array ->
+        queries.put(
+            array,
+            copier(array)
+                .copy()
+                .completeOnTimeout(
+                    Optional.empty(), OVERVIEW_TIMEOUT_MILLIS, TimeUnit.MILLISECONDS)));
+    Map<NodeArray, Optional<SyncState>> syncs = new LinkedHashMap<>();
+    queries.forEach(
+        (array, query) -> syncs.put(array, sync(array, () -> syncElsewhere(array, query))));
+    return syncs;
+  }
+
+  private static Optional<SyncState> sync(
+      NodeArray array, Await.Task<Optional<SyncState>> elsewhere) {
     Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
     try {
       if (own.isPresent() && !ArrayReports.makesChecksums(own.get())) {
         return own;
       }
-      return syncElsewhere(array)
+      return elsewhere
+          .run()
           .filter(other -> own.isEmpty() || !ArrayReports.makesChecksums(other))
           .or(() -> own);
     } catch (IOException e) {
@@ -47,15 +80,25 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
     }
   }
 
+  private static CompletableFuture<Optional<Copier>> copier(NodeArray array) {
+    return array
+        .shared()
+        .filter(ClusterArray::isInUseElsewhere)
+        .map(ClusterArray::copier)
+        .orElseGet(() -> CompletableFuture.completedFuture(Optional.empty()));
+  }
+
   private Optional<SyncState> syncElsewhere(NodeArray array) throws IOException {
-    Optional<ClusterArray> shared = array.shared().filter(ClusterArray::isInUseElsewhere);
-    return shared.isEmpty()
-        ? Optional.empty()
-        : Await.answer(shared.get().copier(), PATIENCE, "asking which node copies")
-            .filter(copier -> copier.slot() != shared.get().slot())
-            .map(copier ->
-                ArrayReports.syncElsewhere(
-                    array.status(), copier.work(), nameOf(array, copier.slot())));
+    return syncElsewhere(array, copier(array));
+  }
+
+  private Optional<SyncState> syncElsewhere(NodeArray array, Future<Optional<Copier>> query)
+      throws IOException {
+    return Await.answer(query, PATIENCE, "asking which node copies")
+        .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
+        .map(copier ->
+            ArrayReports.syncElsewhere(
+                array.status(), copier.work(), nameOf(array, copier.slot())));
   }
 
   /**

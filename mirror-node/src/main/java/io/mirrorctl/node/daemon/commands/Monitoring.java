@@ -1,173 +1,169 @@
 package io.mirrorctl.node.daemon.commands;
 
-import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.arrays.AbsentArray;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
-import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.Events;
-import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.health.NodeHealth;
 import java.io.IOException;
-import java.time.Instant;
-import java.util.ArrayList;
+import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
 
 /**
- * Reports events to a listener, and on request first what is already wrong.
+ * Streams events to monitors, optionally preceded by the problems that already exist.
  *
  * <p>Threading: any thread.
  */
-record Monitoring(
-    NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, EventFeed events, Env env) {
+final class Monitoring {
   private static final long HEARTBEAT_MILLIS = 1000;
+  private static final Duration NOTICE_TIMEOUT = Duration.ofSeconds(2);
 
-  /** How often the cluster is looked at, as nothing happens when something takes too long. */
-  private static final long LOOK_MILLIS = 5000;
-
-  /** A dead node is taken over from well before its lease has passed so often. */
-  private static final int LEASES = 2;
+  private final NodeArrays arrays;
+  private final NodeHealth health;
+  private final EventFeed events;
 
   /**
-   * Reports events until the listener is gone.
+   * Each monitor's future completes when it has been sent the shutdown notice or has disconnected.
+   */
+  private final Map<ControlServer.Listener, CompletableFuture<Void>> monitors =
+      new ConcurrentHashMap<>();
+
+  Monitoring(NodeArrays arrays, NodeHealth health, EventFeed events) {
+    this.arrays = arrays;
+    this.health = health;
+    this.events = events;
+  }
+
+  /**
+   * Sends events until the listener disconnects.
    *
-   * @param states also what is wrong with the node, and with each array that it takes into use
+   * @param states whether to include existing problems, and those of each array that is assembled
    */
   NodeRequest.Nothing report(boolean states, ControlServer.Listener listener)
       throws IOException, InterruptedException {
+    var notified = new CompletableFuture<Void>();
+    monitors.put(listener, notified);
     try (EventFeed.Subscription subscription = events.subscribe()) {
-      listener.heartbeat(); // now nothing is missed any more
+      listener.heartbeat(); // The listener misses nothing from here on.
       if (states) {
-        reportStates(troubles(), listener);
+        reportStates(_ -> true, listener);
       }
-      Set<String> waiting = new HashSet<>();
-      long looked = env.millis() - LOOK_MILLIS;
+      Set<String> unfenced = new HashSet<>();
       while (true) {
-        if (states && env.millis() - looked >= LOOK_MILLIS) {
-          looked = env.millis();
-          reportTakeovers(waiting, listener);
-        }
-        Optional<NodeEvent> event = subscription.next(HEARTBEAT_MILLIS);
-        if (event.isEmpty()) {
+        NodeEvent event = subscription.next(HEARTBEAT_MILLIS).orElse(null);
+        if (event == null) {
           listener.heartbeat();
+          if (states) {
+            reportTakeovers(unfenced, listener);
+          }
           continue;
         }
-        listener.progress(event.get());
-        if (states && EventKind.ARRAY_ASSEMBLED.matches(event.get())) {
-          reportStates(troubles(event.get().array()), listener);
+        listener.progress(event);
+        if (EventKind.NODE_STOPPING.matches(event)) {
+          notified.complete(null);
+        } else if (states && EventKind.ARRAY_ASSEMBLED.matches(event)) {
+          reportStates(state -> state.array().equals(event.array()), listener);
         }
       }
+    } finally {
+      monitors.remove(listener);
+      notified.complete(null);
     }
   }
 
-  private static void reportStates(List<NodeEvent> troubles, ControlServer.Listener listener)
-      throws IOException {
-    for (NodeEvent e : troubles) {
-      listener.progress(
-          new NodeEvent(
-              e.time(), e.array(), e.event(), e.disk(), e.action(), e.node(), e.message(), true));
+  /** Notifies monitors of a planned stop, so that they do not mistake it for the node's death. */
+  void announceStop(String node) {
+    var all = CompletableFuture.allOf(monitors.values().toArray(CompletableFuture<?>[]::new));
+    events.tell(Events.nodeStopping(events.now(), node));
+    try {
+      boolean _ = Await.ends(all, NOTICE_TIMEOUT);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
     }
+  }
+
+  private void reportStates(Predicate<NodeEvent> wanted, ControlServer.Listener listener)
+      throws IOException {
+    Stream<NodeEvent> problems =
+        health.current().local().problems().stream().flatMap(problem -> asEvent(problem).stream());
+    for (NodeEvent event :
+        Stream.concat(problems, arrays.all().stream().flatMap(this::faultyMembers))
+            .filter(wanted)
+            .toList()) {
+      listener.progress(asState(event));
+    }
+  }
+
+  private Optional<NodeEvent> asEvent(Problem problem) {
+    ProblemCode code = ProblemCode.of(problem).orElseThrow();
+    if (problem.severity() == Severity.INFO) {
+      return Optional.empty();
+    }
+    return switch (code) {
+      case DISK_FAILED, TAKEOVER_BLOCKED -> Optional.empty(); // These are reported separately.
+      case ARRAY_WAITING ->
+          Optional.of(Events.problem(events.now(), problem, EventKind.ARRAY_WAITING));
+      default ->
+          Optional.of(
+              code.event()
+                  .map(kind -> Events.problem(events.now(), problem, kind))
+                  .orElseGet(() -> Events.problem(events.now(), problem)));
+    };
+  }
+
+  private Stream<NodeEvent> faultyMembers(NodeArray array) {
+    return array.status().members().stream()
+        .flatMap(member ->
+            member.state() instanceof MemberState.Faulty(String cause)
+                ? Stream.of(Events.memberFailed(events.now(), array.name(), member.disk(), cause))
+                : Stream.empty());
   }
 
   /**
-   * @param waiting dead nodes whose takeover waits, as the listener knows
+   * @param reported the nodes whose blocked takeover the listener knows about
    */
-  private void reportTakeovers(Set<String> waiting, ControlServer.Listener listener)
+  private void reportTakeovers(Set<String> reported, ControlServer.Listener listener)
       throws IOException {
-    List<NodeEvent> now = takeovers();
-    reportStates(
-        now.stream().filter(one -> waiting.add(one.node().orElseThrow())).toList(), listener);
-    waiting.retainAll(now.stream().map(one -> one.node().orElseThrow()).toList());
-  }
-
-  /** What is wrong with the node and its arrays. */
-  private List<NodeEvent> troubles() {
-    List<NodeEvent> all = new ArrayList<>();
-    halted().ifPresent(all::add);
-    arrays.all().forEach(array -> all.addAll(troubles(array)));
-    scans.absent().forEach(gone -> all.add(absent(gone)));
-    iscsi.headsWithoutAddress().forEach(node -> all.add(Events.onePath(events.now(), node)));
-    return all;
-  }
-
-  private List<NodeEvent> troubles(String name) {
-    return arrays.all().stream()
-        .filter(array -> array.name().equals(name))
-        .flatMap(array -> troubles(array).stream())
-        .toList();
-  }
-
-  private List<NodeEvent> troubles(NodeArray array) {
-    Instant now = events.now();
-    ArrayStatus status = array.status();
-    List<NodeEvent> found = new ArrayList<>();
-    int inSync =
-        (int)
-            status.members().stream().filter(m -> m.state() instanceof MemberState.InSync).count();
-    if (inSync == 0) {
-      found.add(Events.arrayFailed(now, array.name()));
-    } else if (status.degraded()) {
-      found.add(Events.arrayDegraded(now, array.name(), inSync, status.raidDisks()));
-    }
-    for (ArrayStatus.MemberStatus member : status.members()) {
-      if (member.state() instanceof MemberState.Faulty faulty) {
-        found.add(Events.memberFailed(now, array.name(), member.disk(), faulty.cause()));
+    List<Problem> blocked =
+        health.current().problems().stream().filter(ProblemCode.TAKEOVER_BLOCKED::matches).toList();
+    reported.retainAll(blocked.stream().map(Problem::subject).toList());
+    // A fence command that works has finished within two leases.
+    long limit =
+        2
+            * health
+                .cluster()
+                .flatMap(ClusterLook::lease)
+                .map(lease -> lease.leftMillis() + lease.sinceRenewalMillis())
+                .orElse(0L);
+    for (Problem problem : blocked) {
+      if (problem.since().plusMillis(limit).isBefore(events.now())
+          && reported.add(problem.subject())) {
+        listener.progress(
+            asState(Events.problem(events.now(), problem, EventKind.TAKEOVER_WAITING)));
       }
     }
-    array
-        .risks()
-        .byDisk()
-        .forEach(
-            (disk, message) -> found.add(Events.memberAtRisk(now, array.name(), disk, message)));
-    return found;
   }
 
-  private NodeEvent absent(AbsentArray gone) {
-    return gone.cause() == AbsentArray.Cause.PATH_LOST
-        ? Events.pathLost(
-            events.now(), gone.array(), Optional.empty(), Optional.empty(), gone.reason())
-        : Events.arrayWaiting(events.now(), gone.array(), gone.reason());
-  }
-
-  /** Dead nodes whose work nobody can take over, as they are not fenced for example. */
-  private List<NodeEvent> takeovers() {
-    return look().stream()
-        .flatMap(look -> {
-          long lease =
-              look.lease().map(l -> l.leftMillis() + l.sinceRenewalMillis()).orElse(Long.MAX_VALUE);
-          return look.peers().stream()
-              .filter(peer -> peer.waiting().isPresent() && peer.silentMillis() / LEASES > lease);
-        })
-        .map(
-            peer -> Events.takeoverWaiting(events.now(), peer.name(), peer.waiting().orElseThrow()))
-        .toList();
-  }
-
-  private Optional<NodeEvent> halted() {
-    return look()
-        .flatMap(ClusterLook::out)
-        .map(out -> Events.halted(events.now(), slots.self(), out.reason()));
-  }
-
-  /** Empty if the node has no cluster, or its part in it does not answer now. */
-  private Optional<ClusterLook> look() {
-    try {
-      return slots.membership().isPresent()
-          ? Optional.of(slots.membership().get().look())
-          : Optional.empty();
-    } catch (IOException e) {
-      return Optional.empty();
-    }
+  private static NodeEvent asState(NodeEvent e) {
+    return new NodeEvent(
+        e.time(), e.array(), e.event(), e.disk(), e.action(), e.node(), e.message(), true);
   }
 }

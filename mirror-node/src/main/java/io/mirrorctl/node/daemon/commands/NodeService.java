@@ -14,9 +14,11 @@ import io.mirrorctl.node.cluster.Operations;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
+import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.AwayArray;
@@ -27,6 +29,7 @@ import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
 import io.mirrorctl.node.targets.KnownTargets;
@@ -50,6 +53,7 @@ public final class NodeService {
   private final Scans scans;
   private final NodeIscsi iscsi;
   private final Insight insight;
+  private final NodeHealth health;
   private final Supplier<List<Endpoint>> nbd;
   private final DiskCommands disks;
   private final Waits waits;
@@ -66,6 +70,7 @@ public final class NodeService {
       Scans scans,
       NodeIscsi iscsi,
       Insight insight,
+      NodeHealth health,
       AnnouncedDisks announcements,
       Supplier<List<Endpoint>> nbd,
       EventFeed events,
@@ -75,10 +80,11 @@ public final class NodeService {
     this.scans = scans;
     this.iscsi = iscsi;
     this.insight = insight;
+    this.health = health;
     this.nbd = nbd;
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
     this.waits = new Waits(arrays, slots, events, env);
-    this.monitoring = new Monitoring(arrays, scans, slots, iscsi, events, env);
+    this.monitoring = new Monitoring(arrays, health, events);
     this.config = new PresentConfig(config, arrays, scans, iscsi, nbd);
   }
 
@@ -132,6 +138,7 @@ public final class NodeService {
       case NodeRequest.DryRun r -> new Outcome(disks.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
+      case NodeRequest.Problems _ -> health.current();
       case NodeRequest.Risks _ -> MemberRisks.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
       case NodeRequest.Config _ -> config.keys();
@@ -182,10 +189,22 @@ public final class NodeService {
     return ArrayReports.detail(array, slots, Optional.empty());
   }
 
+  /** Notifies monitors that the node is stopping on request. */
+  public void announceStop() {
+    monitoring.announceStop(slots.self());
+  }
+
+  private ArraySummary summary(NodeArray array, Optional<SyncState> sync, Health now) {
+    ArraySummary summary = ArrayReports.summary(array, slots.of(array), sync);
+    return health.outage(array, now).map(summary::gone).orElse(summary);
+  }
+
   private List<ArraySummary> status() {
+    Health now = health.current();
     return Stream.of(
-            arrays.all().stream()
-                .map(array -> ArrayReports.summary(array, slots.of(array), slots.sync(array))),
+            slots.syncs(arrays.all()).entrySet().stream()
+                .filter(array -> arrays.runs(array.getKey().name()))
+                .map(array -> summary(array.getKey(), array.getValue(), now)),
             arrays.away().stream().map(AwayArray::summary),
             scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
         .flatMap(all -> all)

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.events;
 
 import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Severity;
 import java.io.Closeable;
 import java.lang.System.Logger.Level;
 import java.time.Instant;
@@ -23,6 +24,11 @@ import java.util.function.Consumer;
  */
 public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
+
+  /** The logger that describes incidents from start to end. Its INFO lines are shown by default. */
+  public static final String INCIDENT_LOG = "io.mirrorctl.incidents";
+
+  private static final System.Logger INCIDENTS = System.getLogger(INCIDENT_LOG);
   private static final int MOST_WAITING = 4096;
   private static final int LOOK_MILLIS = 500;
   private static final int MOST_REMEMBERED = 100;
@@ -49,7 +55,9 @@ public final class EventFeed implements AutoCloseable {
 
   /** The same, and writes it to the log of the part that reports it. */
   public void tell(NodeEvent event, System.Logger log, Level level) {
-    log.log(level, "{0}: {1}", event.event(), event.sentence());
+    System.Logger target =
+        level == Level.INFO && event.severity() != Severity.DEBUG ? INCIDENTS : log;
+    target.log(level, "{0}: {1}", event.event(), event.sentence());
     tell(event);
   }
 

@@ -5,6 +5,9 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.Severity;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.UUID;
@@ -59,7 +62,7 @@ public final class Events {
           at.disk(
               EventKind.RECOVERY_STARTED,
               e.disk(),
-              e.byBitmap() ? "gets what changed since it left" : "gets all data");
+              e.byBitmap() ? "is being rebuilt from the bitmap" : "is being rebuilt completely");
       case ArrayEvent.MemberInSync e -> at.disk(EventKind.MEMBER_IN_SYNC, e.disk(), "is in sync");
       case ArrayEvent.ReadErrorCorrected e ->
           at.disk(
@@ -71,9 +74,8 @@ public final class Events {
               EventKind.BAD_BLOCKS,
               e.disk(),
               e.sectors() == 0
-                  ? "has no bad blocks any more"
-                  : "does not hold %d sectors, which at most other disks have"
-                      .formatted(e.sectors()));
+                  ? "no longer has bad blocks"
+                  : "has %d sectors in its bad-block log".formatted(e.sectors()));
       case ArrayEvent.ReadFailed e ->
           at.disk(
               EventKind.READ_FAILED,
@@ -87,7 +89,7 @@ public final class Events {
           at.disk(
               EventKind.UNFLUSHED_WRITES_LOST,
               e.disk(),
-              "came back and may have lost what was not flushed");
+              "reconnected and may have lost unflushed writes");
       case ArrayEvent.OtherDisk e ->
           at.disk(
               EventKind.OTHER_DISK,
@@ -110,12 +112,12 @@ public final class Events {
               "sectors %s do not match their checksum, and no disk has other data"
                   .formatted(e.range()));
       case ArrayEvent.ChecksumsVoid e -> at.plain(EventKind.CHECKSUMS_VOID, e.reason());
-      case ArrayEvent.SyncStarted e -> at.sync(EventKind.SYNC_STARTED, e.action(), "began");
+      case ArrayEvent.SyncStarted e -> at.sync(EventKind.SYNC_STARTED, e.action(), "started");
       case ArrayEvent.SyncFinished e -> at.sync(EventKind.SYNC_FINISHED, e.action(), e.outcome());
       case ArrayEvent.SuperblocksWritten e ->
-          at.plain(EventKind.SUPERBLOCKS_WRITTEN, "events is " + e.events());
+          at.plain(EventKind.SUPERBLOCKS_WRITTEN, "has event count " + e.events());
       case ArrayEvent.Overruled e ->
-          at.plain(EventKind.OVERRULED, "is not usable here any more: " + e.reason());
+          at.plain(EventKind.OVERRULED, "is no longer usable on this node: " + e.reason());
       case ArrayEvent.Stopped _ -> at.plain(EventKind.ARRAY_STOPPED, "stopped");
     };
   }
@@ -143,30 +145,6 @@ public final class Events {
     return new At(time, array).disk(EventKind.MEMBER_AT_RISK, disk, message);
   }
 
-  public static NodeEvent halted(Instant time, String node, String reason) {
-    return new At(time, "").node(EventKind.HALTED, node, reason);
-  }
-
-  public static NodeEvent arrayDegraded(Instant time, String array, int inSync, int wanted) {
-    return new At(time, array)
-        .plain(
-            EventKind.ARRAY_DEGRADED,
-            "is degraded: %d of %d members hold all data".formatted(inSync, wanted));
-  }
-
-  public static NodeEvent arrayFailed(Instant time, String array) {
-    return new At(time, array).plain(EventKind.ARRAY_FAILED, "has no member that holds all data");
-  }
-
-  public static NodeEvent arrayWaiting(Instant time, String array, String reason) {
-    return new At(time, array).plain(EventKind.ARRAY_WAITING, "is not in use: " + reason);
-  }
-
-  public static NodeEvent takeoverWaiting(Instant time, String node, String reason) {
-    String message = "is dead, and what it did cannot be taken over: " + reason;
-    return new At(time, "").node(EventKind.TAKEOVER_WAITING, node, message);
-  }
-
   public static NodeEvent pathLost(
       Instant time, String array, Optional<String> disk, Optional<String> node, String message) {
     return new At(time, array)
@@ -191,7 +169,7 @@ public final class Events {
   }
 
   public static NodeEvent masterChanged(Instant time, String array, String node) {
-    return new At(time, array).node(EventKind.MASTER_CHANGED, node, "is its master now");
+    return new At(time, array).node(EventKind.MASTER_CHANGED, node, "is now the master of its LUN");
   }
 
   public static NodeEvent onePath(Instant time, String node) {
@@ -208,5 +186,49 @@ public final class Events {
   public static NodeEvent interlinkUp(Instant time, String node) {
     return new At(time, "")
         .node(EventKind.INTERLINK_UP, node, "is connected over the interlink again");
+  }
+
+  /** Returns the event for the start of a problem. */
+  public static NodeEvent problem(Instant time, Problem problem) {
+    return new At(time, problem.array())
+        .plain(
+            problem.severity() == Severity.CRITICAL
+                ? EventKind.PROBLEM_CRITICAL
+                : EventKind.PROBLEM_WARNING,
+            problem.text());
+  }
+
+  /** Returns a problem as the dedicated event of its condition. */
+  public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
+    boolean aboutNode = problem.array().isEmpty();
+    boolean aboutDisk = !aboutNode && !problem.subject().equals(problem.array());
+    return new At(time, problem.array())
+        .event(
+            kind,
+            aboutDisk ? problem.subject() : null,
+            null,
+            aboutNode ? problem.subject() : null,
+            problem.text());
+  }
+
+  /** Returns the event for the end of a problem. */
+  public static NodeEvent problemResolved(Instant time, Problem problem) {
+    return new At(time, problem.array())
+        .plain(
+            EventKind.PROBLEM_RESOLVED,
+            "[%s] The problem with %s ended after %d s."
+                .formatted(
+                    problem.code(),
+                    problem.subject(),
+                    Math.max(0, Duration.between(problem.since(), time).toSeconds())));
+  }
+
+  public static NodeEvent nodeStopping(Instant time, String node) {
+    return new At(time, "").node(EventKind.NODE_STOPPING, node, "is shutting down");
+  }
+
+  /** Returns an event that the monitor raises about the node that it watches. */
+  public static NodeEvent ofMonitor(Instant time, EventKind kind, String message) {
+    return new At(time, "").plain(kind, message);
   }
 }

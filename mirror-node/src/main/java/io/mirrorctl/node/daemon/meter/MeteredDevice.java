@@ -26,11 +26,13 @@ public class MeteredDevice implements BlockDevice {
   private final LongAdder writtenBytes = new LongAdder();
   private final Latencies flushes = new Latencies();
   private final LongAdder failures = new LongAdder();
+  private final RequestFailures causes;
 
   public MeteredDevice(BlockDevice device, Ticker ticker) {
     this.device = device;
     this.ticker = ticker;
     this.underWay = new UnderWay(ticker);
+    this.causes = new RequestFailures(device, reads, ticker);
   }
 
   /**
@@ -57,6 +59,11 @@ public class MeteredDevice implements BlockDevice {
   public final ImmutableMap<String, Latencies.Counts> latencies() {
     return ImmutableMap.of(
         "read", reads.counts(), "write", writes.counts(), "flush", flushes.counts());
+  }
+
+  /** Returns the causes of recent failures. */
+  public final RequestFailures failures() {
+    return causes;
   }
 
   public final UnderWay underWay() {
@@ -149,6 +156,9 @@ public class MeteredDevice implements BlockDevice {
         MeteredDevice.this.ended(
             generation, began, outcome.equals(Outcome.DONE), times, sum, bytes);
       }
+      if (outcome instanceof Transfer.Failed failed) {
+        causes.add(times, failed.cause());
+      }
       passed.ended(outcome);
     }
   }
@@ -169,6 +179,9 @@ public class MeteredDevice implements BlockDevice {
     try {
       written = device.update(offset, length, update, options);
       done = true;
+    } catch (IOException e) {
+      causes.add(writes, e);
+      throw e;
     } finally {
       ended(
           generation,
@@ -219,6 +232,9 @@ public class MeteredDevice implements BlockDevice {
     try {
       request.run();
       done = true;
+    } catch (IOException e) {
+      causes.add(times, e);
+      throw e;
     } finally {
       ended(generation, began, done, times, sum, bytes);
     }

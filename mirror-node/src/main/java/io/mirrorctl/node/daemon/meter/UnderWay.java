@@ -66,6 +66,11 @@ public final class UnderWay {
     return Optional.of(new Oldest(all, TimeUnit.NANOSECONDS.toMillis(nanos)));
   }
 
+  /** Returns the minimum age of the oldest request, or 0 if none is in flight. */
+  public long oldestMillis() {
+    return oldest().map(Oldest::atLeastMillis).orElse(0L);
+  }
+
   /** Never less than there are: what ended is read first. */
   private long count(int generation) {
     long over = ended[generation].sum();

@@ -94,7 +94,7 @@ public final class DiskServer implements Closeable {
   /** Serves when this returns. The disk is this server's alone. */
   public static DiskServer start(Config config, Env env) throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
-    var metered = new ServedDisk(disk, env);
+    var metered = new ServedDisk(disk, config.state(), config.nbd().tls(), env);
     var metrics = new DiskMetrics(metered, env);
     LockFile lock = null;
     HttpEndpoint http = null;

@@ -42,6 +42,7 @@ import io.mirrorctl.node.daemon.disks.ScanDecision;
 import io.mirrorctl.node.daemon.disks.SharedView;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
@@ -123,7 +124,8 @@ public final class Node implements Closeable {
     this.iscsi = new NodeIscsi(config, arrays, membership, events, env);
     var slots = new SlotNames(config.name(), membership);
     this.insight = new Insight(slots, arrays, scans, announcements, env);
-    this.status = new NodeStatus(config, slots, arrays, scans, iscsi, insight, events, env);
+    var health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
+    this.status = new NodeStatus(config, slots, arrays, scans, iscsi, insight, health, events, env);
     this.service =
         new NodeService(
             config,
@@ -132,6 +134,7 @@ public final class Node implements Closeable {
             scans,
             iscsi,
             insight,
+            health,
             announcements,
             addressesOf(nbd),
             events,
@@ -340,6 +343,7 @@ public final class Node implements Closeable {
     }
     closed = true;
     status.close();
+    service.announceStop();
     insight.close();
     membership.ifPresent(ClusterMembership::prepareToLeave);
     end();

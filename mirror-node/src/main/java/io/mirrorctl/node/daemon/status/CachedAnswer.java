@@ -50,6 +50,12 @@ final class CachedAnswer<T> {
     this.since = env.millis() - freshMillis;
   }
 
+  /** Starts a lookup if one is due, and returns the last answer without waiting. */
+  T latest() {
+    var _ = begun();
+    return last;
+  }
+
   T get() {
     return fresh(PATIENCE_MILLIS).orElseGet(() -> last);
   }

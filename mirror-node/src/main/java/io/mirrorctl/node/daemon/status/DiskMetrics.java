@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.node.daemon.Health;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.List;
 import java.util.Optional;
@@ -38,14 +39,20 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
         Metric.SERVED_DISK_CONNECTIONS, server.map(NbdServer::connections).orElse(0), disk.name());
     families.add(Metric.SERVED_DISK_AT_RISK, disk.checkPath().isPresent() ? 1 : 0, disk.name());
     NodeMetrics.addRequests(Metric.SERVED_DISK_REQUESTS, disk, families, disk.name());
+    NodeMetrics.addHealth(health(), families);
     return families.all();
+  }
+
+  @Override
+  public Health health() {
+    return disk.health();
   }
 
   @Override
   public List<String> notReady() {
     return server.isPresent()
         ? List.of()
-        : List.of("disk %s is not served yet, or no more".formatted(disk.name()));
+        : List.of("disk %s is not being served".formatted(disk.name()));
   }
 
   /** The disk is not served any more. */

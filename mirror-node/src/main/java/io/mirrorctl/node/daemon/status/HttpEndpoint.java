@@ -1,9 +1,12 @@
 package io.mirrorctl.node.daemon.status;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.status.HttpConnection.Page;
 import io.prometheus.metrics.expositionformats.PrometheusTextFormatWriter;
@@ -17,6 +20,7 @@ import java.net.InetSocketAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -65,6 +69,9 @@ public final class HttpEndpoint implements Closeable {
   /** What the endpoint reports. */
   interface Source {
     MetricSnapshots metrics();
+
+    /** Returns the current problems without blocking. */
+    Health health();
 
     /** What is missing; empty if the process is ready. */
     List<String> notReady();
@@ -200,7 +207,7 @@ public final class HttpEndpoint implements Closeable {
     }
     return switch (request.path()) {
       case "/metrics" -> metrics();
-      case "/health" -> Page.text(200, "ok");
+      case "/health" -> health(source.health());
       case "/ready" -> {
         List<String> missing = source.notReady();
         yield missing.isEmpty()
@@ -218,6 +225,16 @@ public final class HttpEndpoint implements Closeable {
       case "/live" -> Optional.of(live.news());
       default -> Optional.empty();
     };
+  }
+
+  /**
+   * The status is always 200, because a liveness probe must not restart a node for a failed disk.
+   */
+  private static Page health(Health health) {
+    List<String> lines = new ArrayList<>(List.of(health.status()));
+    health.problems().forEach(problem -> lines.add(problem.severity() + " " + problem.text()));
+    health.stale().forEach(reason -> lines.add("note " + reason));
+    return Page.text(200, lines.stream().map(PlainText::of).collect(joining("\n")));
   }
 
   private Page metrics() throws IOException {

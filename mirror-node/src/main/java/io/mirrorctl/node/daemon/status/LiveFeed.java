@@ -19,6 +19,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 
 /**
  * The page at {@code /}, and what it receives as server-sent events: the state of the node, once a
@@ -80,10 +81,14 @@ final class LiveFeed {
         "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
             .formatted(
                 env.wallClock().millis(), htmlEscaper().escape(look.json()), text(now.node())));
-    List<String> lines = now.concerns().stream().map(LiveState.Concern::text).toList();
+    List<String> lines =
+        now.health().problems().stream()
+            .flatMap(problem -> Stream.of(problem.message(), problem.remedy()))
+            .toList();
     String fine = now.arrays().isEmpty() ? "No array is in use" : "All is well";
     html.append("<h1>%s</h1>".formatted(text(lines.isEmpty() ? fine : lines.getFirst())));
     lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    now.health().stale().forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
     return html.toString();
   }
 

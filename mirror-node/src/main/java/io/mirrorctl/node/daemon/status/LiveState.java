@@ -3,9 +3,12 @@ package io.mirrorctl.node.daemon.status;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.daemon.ArrayDetail;
-import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.Waiter;
 import io.mirrorctl.node.daemon.status.RecentRequests.Traffic;
+import io.mirrorctl.node.targets.KnownTargets;
+import io.mirrorctl.node.targets.TargetStatus;
 import java.util.List;
 import java.util.Optional;
 
@@ -14,7 +17,7 @@ import java.util.Optional;
  * reads. Times are milliseconds since 1970.
  *
  * @param node the name of this node
- * @param concerns what is wrong, the worst first
+ * @param paths the paths to the targets that several nodes serve
  * @param absent arrays that are to be in use here, and are not
  * @param events the newest first
  */
@@ -22,44 +25,17 @@ import java.util.Optional;
 record LiveState(
     String node,
     Optional<String> cluster,
-    List<Concern> concerns,
+    Health health,
     List<Shown> arrays,
     List<Absent> absent,
     List<Peer> nodes,
+    List<TargetStatus> targets,
+    List<KnownTargets.HeadPath> paths,
     List<Waiter> waits,
-    List<NodeEvent> events) {
+    List<RecentEvent> events) {
 
-  /** How soon somebody should look. */
-  enum Level {
-    /** Data cannot be reached, or is in danger. */
-    CRITICAL,
-    /** One more fault would be critical. */
-    WARNING,
-    /** It mends itself. */
-    INFO
-  }
-
-  /**
-   * Something that is not as it should be.
-   *
-   * @param text a sentence for people
-   * @param since when it began, if that is known
-   * @param advice what to do
-   */
-  @JsonInclude(JsonInclude.Include.NON_ABSENT)
-  record Concern(Level level, String text, Optional<Long> since, Optional<String> advice) {
-    static Concern of(Level level, String text) {
-      return new Concern(level, text, Optional.empty(), Optional.empty());
-    }
-
-    Concern since(long millis) {
-      return new Concern(level, text, Optional.of(millis), advice);
-    }
-
-    Concern advising(String what) {
-      return new Concern(level, text, since, Optional.of(what));
-    }
-  }
+  /** An event as the page lists it. */
+  record RecentEvent(String time, Severity severity, String text) {}
 
   /**
    * An array in use.
@@ -68,8 +44,7 @@ record LiveState(
    * @param disks what is known of them besides the detail, in its order
    * @param maps of the slots in use
    * @param windows where other nodes copy
-   * @param waitingMillis for so long the oldest request of a client has had no answer, if that is
-   *     long
+   * @param state the state that {@code status} shows
    */
   record Shown(
       ArrayDetail detail,
@@ -77,7 +52,7 @@ record LiveState(
       List<List<Traffic>> disks,
       List<DirtyMap> maps,
       List<Window> windows,
-      long waitingMillis) {}
+      String state) {}
 
   /** Where a node copies, and this one does not write. */
   record Window(String node, long fromBytes, long toBytes) {

@@ -7,6 +7,8 @@ import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.Waiter;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
@@ -14,7 +16,8 @@ import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.meter.UnderWay;
+import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.status.LiveState.Absent;
 import io.mirrorctl.node.daemon.status.LiveState.Peer;
 import io.mirrorctl.node.daemon.status.LiveState.Shown;
@@ -40,7 +43,7 @@ final class LiveView {
   private static final String SUPERBLOCKS = "superblocks-written";
 
   private static final long CLUSTER_MILLIS = 500;
-  private static final long AWAY_MILLIS = 2_000;
+
   private static final long MAPS_MILLIS = 2_000;
   private static final long WAITS_MILLIS = 1_000;
 
@@ -51,7 +54,8 @@ final class LiveView {
   private final Env env;
   private final RecentRequests requests;
   private final CachedAnswer<Cluster> cluster;
-  private final CachedAnswer<List<AwayNode>> away;
+  private final NodeHealth health;
+  private final NodeIscsi iscsi;
   private final CachedAnswer<List<Waiter>> waits;
   private final Map<NodeArray, CachedAnswer<List<DirtyMap>>> maps = new HashMap<>();
 
@@ -59,7 +63,14 @@ final class LiveView {
   private record Cluster(Optional<ClusterLook> look, List<ClusterMembers.Member> members) {}
 
   LiveView(
-      SlotNames slots, NodeArrays arrays, Scans scans, EventFeed events, Insight insight, Env env) {
+      SlotNames slots,
+      NodeArrays arrays,
+      Scans scans,
+      NodeIscsi iscsi,
+      EventFeed events,
+      Insight insight,
+      NodeHealth health,
+      Env env) {
     this.slots = slots;
     this.arrays = arrays;
     this.scans = scans;
@@ -69,7 +80,8 @@ final class LiveView {
     this.cluster =
         new CachedAnswer<>(
             new Cluster(Optional.empty(), List.of()), this::look, CLUSTER_MILLIS, env);
-    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
+    this.health = health;
+    this.iscsi = iscsi;
     this.waits =
         new CachedAnswer<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
   }
@@ -86,37 +98,32 @@ final class LiveView {
     long now = env.wallClock().millis();
     List<NodeArray> all = List.copyOf(arrays.all());
     maps.keySet().retainAll(all);
-    List<Shown> shown =
-        all.stream()
-            .map(array -> shown(array, maps.computeIfAbsent(array, this::maps).get()))
-            .toList();
+    Health problems = health.current();
+    List<Shown> shown = new ArrayList<>();
+    slots.syncs(all).forEach((array, sync) -> shown.add(shown(array, sync, problems)));
     List<Absent> absent = absent();
     Cluster there = cluster.get();
     List<Peer> nodes = nodes(there, now);
     return new LiveState(
         slots.self(),
         slots.membership().map(ClusterMembership::cluster),
-        Problems.of(slots.self(), now, there.look(), shown, absent, nodes),
+        problems,
         shown,
         absent,
         nodes,
+        iscsi.list(),
+        health.iscsiPaths(),
         waits.get(),
         events.last().stream()
             .filter(event -> !event.event().equals(SUPERBLOCKS))
             .limit(MOST_EVENTS)
+            .map(event ->
+                new LiveState.RecentEvent(event.time(), event.severity(), event.sentence()))
             .toList());
   }
 
-  /** Only what is wrong; reads no disk. */
-  List<LiveState.Concern> concerns() {
-    long now = env.wallClock().millis();
-    List<Shown> shown = arrays.all().stream().map(array -> shown(array, List.of())).toList();
-    Cluster there = cluster.get();
-    return Problems.of(slots.self(), now, there.look(), shown, absent(), nodes(there, now));
-  }
-
-  private Shown shown(NodeArray array, List<DirtyMap> dirty) {
-    ArrayDetail detail = ArrayReports.detail(array, slots, Optional.empty());
+  private Shown shown(NodeArray array, Optional<SyncState> sync, Health problems) {
+    ArrayDetail detail = ArrayReports.detail(array, slots, sync, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
         .mirror()
@@ -128,15 +135,9 @@ final class LiveView {
         detail.members().stream()
             .map(disk -> arrays.disk(disk.path()).map(requests::of).orElse(List.of()))
             .toList(),
-        dirty,
+        maps.computeIfAbsent(array, this::maps).latest(),
         windows,
-        array
-            .clients()
-            .underWay()
-            .oldest()
-            .map(UnderWay.Oldest::atLeastMillis)
-            .filter(millis -> millis >= Problems.LONG_MILLIS)
-            .orElse(0L));
+        health.outage(array, problems).orElse(detail.state()));
   }
 
   private CachedAnswer<List<DirtyMap>> maps(NodeArray array) {
@@ -171,7 +172,7 @@ final class LiveView {
     return Stream.concat(
             there.members().stream()
                 .map(node -> peer(node, Optional.ofNullable(silent.get(node.number())), now)),
-            away.get().stream()
+            health.awayNodes().stream()
                 .filter(gone ->
                     there.members().stream().noneMatch(node -> node.number() == gone.number()))
                 .map(LiveView::peer))

@@ -25,19 +25,35 @@ public final class Metric {
   /** Every metric that is made, so that none can be missing in {@link #ALL}. */
   private static final ImmutableList.Builder<Metric> MADE = ImmutableList.builder();
 
-  static final Metric READY = gauge("ready", "1 while /ready answers 200, else 0.");
+  static final Metric READY = gauge("ready", "1 while /ready returns 200, else 0.");
+
+  static final Metric HEALTH_STATUS =
+      gauge(
+          "health_status",
+          "The most severe problem that this process observes: 0 for none, 1 for a warning, 2 for a critical problem.");
+  static final Metric PROBLEM =
+      gauge(
+          "problem",
+          "1 for each problem that this process observes. The series ends with the problem.",
+          "code",
+          "severity",
+          "array",
+          "subject");
 
   static final Metric ARRAY_STATE =
       gauge(
           "array_state",
-          "1 for the state that the command status shows, 0 for each other state.",
+          "1 for the state that the status command shows, 0 for each other state.",
           "array",
           "state");
   static final Metric ARRAY_DEGRADED =
-      gauge("array_degraded", "1 if a role has no member that holds all data, else 0.", "array");
+      gauge(
+          "array_degraded",
+          "1 if the array has fewer in-sync members than it should, else 0.",
+          "array");
   static final Metric ARRAY_SIZE = gauge("array_size_bytes", "Size of the array.", "array");
   static final Metric ARRAY_MEMBERS_WANTED =
-      gauge("array_members_wanted", "Number of roles.", "array");
+      gauge("array_members_wanted", "Number of members that the array should have.", "array");
   static final Metric ARRAY_MEMBERS_AT_RISK =
       gauge(
           "array_members_at_risk",
@@ -54,7 +70,7 @@ public final class Metric {
   static final Metric ARRAY_NEEDED_CHUNKS =
       gauge(
           "array_needed_chunks",
-          "Chunks in which members may differ, and that are to be copied.",
+          "Chunks in which members may differ and that need a resync.",
           "array");
   static final Metric ARRAY_BITMAP_WRITES =
       counter(
@@ -64,19 +80,19 @@ public final class Metric {
   static final Metric ARRAY_SYNC_PROGRESS =
       gauge(
           "array_sync_progress_ratio",
-          "Progress of copying or checking, 0 to 1. Absent while nothing is copied or checked.",
+          "Progress of the rebuild, resync or check, 0 to 1. Absent while none is running.",
           "array",
           "action");
   static final Metric ARRAY_SYNC_SPEED =
       gauge(
           "array_sync_speed_bytes_per_second",
-          "Speed of copying or checking. Absent while nothing is copied or checked.",
+          "Speed of the rebuild, resync or check. Absent while none is running.",
           "array",
           "action");
   static final Metric ARRAY_SYNC_PAUSED =
       gauge(
           "array_sync_paused",
-          "1 if copying or checking is paused, else 0. Absent while there is nothing to do.",
+          "1 if the rebuild, resync or check is paused, else 0. Absent while there is nothing to do.",
           "array",
           "action");
   static final Metric ARRAY_CHECKSUMS_COVERED =
@@ -95,7 +111,7 @@ public final class Metric {
   static final Metric DISK_READ_ERRORS =
       counter(
           "disk_read_errors",
-          "Sectors that could not be read since the array took the disk into use.",
+          "Sectors that could not be read since the disk joined the running array.",
           "array",
           "disk");
   static final Metric DISK_WRONG_BLOCKS =
@@ -106,15 +122,15 @@ public final class Metric {
           "array",
           "disk");
   static final OfRequests DISK_REQUESTS =
-      new OfRequests("disk", "on the disk (metadata and copies too)", "array", "disk");
+      new OfRequests("disk", "on the disk (including metadata and sync I/O)", "array", "disk");
 
   static final Metric CLUSTER_JOINED =
       gauge("cluster_joined", "1 if the node is in its cluster, else 0.", "cluster");
   static final Metric CLUSTER_LEASE_REMAINING =
       gauge(
           "cluster_lease_remaining_seconds",
-          "Time until the node's lease ends and holds I/O to shared arrays, if it is not renewed."
-              + " 0 if it has ended.",
+          "Time until the node's lease expires, which pauses I/O to shared arrays."
+              + " 0 if it has expired.",
           "cluster");
   static final Metric CLUSTER_EPOCH =
       gauge("cluster_epoch", "Number of the cluster's current view.", "cluster");
@@ -129,7 +145,7 @@ public final class Metric {
   static final Metric CLUSTER_NODE_UP =
       gauge(
           "cluster_node_up",
-          "1 for a node in the cluster. 0 for one that died, until it is back or ejected. Absent for"
+          "1 for a node in the cluster. 0 for one that died, until it rejoins or is ejected. Absent for"
               + " one that left.",
           "cluster",
           "node");
@@ -235,7 +251,8 @@ public final class Metric {
       oldest =
           gauge(
               name + "_oldest_request_seconds",
-              "Least age of the oldest request %s in flight. 0 if there is none.".formatted(where),
+              "Lower bound for the age of the oldest request %s in flight. 0 if there is none."
+                  .formatted(where),
               labels);
     }
   }

@@ -4,24 +4,23 @@ import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.mirrorctl.node.daemon.meter.UnderWay;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
-import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -29,7 +28,6 @@ import java.util.TreeMap;
 
 /** A node in numbers. Threading: any thread. */
 final class NodeMetrics {
-  private static final System.Logger LOG = System.getLogger(NodeMetrics.class.getName());
 
   private static final List<String> STATES =
       List.of(
@@ -46,30 +44,36 @@ final class NodeMetrics {
   private static final List<String> MEMBER_STATES =
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
-  private static final long AWAY_MILLIS = 1_000;
-
   private final NodeArrays arrays;
   private final Scans scans;
   private final SlotNames slots;
 
   private final NodeIscsi iscsi;
-  private final CachedAnswer<List<AwayNode>> away;
+  private final NodeHealth health;
 
-  NodeMetrics(NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, Env env) {
+  NodeMetrics(NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, NodeHealth health) {
     this.arrays = arrays;
     this.scans = scans;
     this.slots = slots;
 
     this.iscsi = iscsi;
-    this.away = new CachedAnswer<>(List.of(), slots::awayNodes, AWAY_MILLIS, env);
+    this.health = health;
   }
 
   MetricSnapshots collect(boolean ready) {
     var families = new Families();
     families.add(Metric.READY, ready ? 1 : 0);
-    for (NodeArray array : arrays.all()) {
-      addArray(array, families);
-    }
+    Health now = health.current();
+    addHealth(now.local(), families);
+    slots
+        .syncs(arrays.all())
+        .forEach((array, sync) -> {
+          addState(
+              array.name(),
+              health.outage(array, now).orElseGet(() -> ArrayReports.state(array.status(), sync)),
+              families);
+          addArray(array, families);
+        });
     scans.absent().forEach(gone -> addState(gone.array(), gone.cause().state(), families));
     slots.membership().ifPresent(in -> addCluster(in, families));
     Map<String, TargetTraffic> traffic = iscsi.traffic();
@@ -77,6 +81,26 @@ final class NodeMetrics {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
     }
     return families.all();
+  }
+
+  static void addHealth(Health health, Families to) {
+    to.add(
+        Metric.HEALTH_STATUS,
+        switch (health.severity()) {
+          case DEBUG, INFO -> 0;
+          case WARNING -> 1;
+          case CRITICAL -> 2;
+        });
+    health
+        .problems()
+        .forEach(problem ->
+            to.add(
+                Metric.PROBLEM,
+                1,
+                problem.code(),
+                problem.severity().toString(),
+                problem.array(),
+                problem.subject()));
   }
 
   private static void addTarget(TargetStatus target, TargetTraffic done, Families to) {
@@ -97,7 +121,6 @@ final class NodeMetrics {
   private void addArray(NodeArray array, Families to) {
     ArrayStatus status = array.status();
     String name = array.name();
-    addState(name, ArrayReports.state(status, slots.sync(array)), to);
     to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
     to.add(Metric.ARRAY_SIZE, status.sizeSectors() * SectorRange.SECTOR_BYTES, name);
     to.add(Metric.ARRAY_MEMBERS_WANTED, status.raidDisks(), name);
@@ -168,12 +191,7 @@ final class NodeMetrics {
   }
 
   private void addCluster(ClusterMembership membership, Families to) {
-    Optional<ClusterLook> look = Optional.empty();
-    try {
-      look = Optional.of(membership.look());
-    } catch (IOException e) {
-      LOG.log(Level.INFO, "metrics: {0}", e.getMessage());
-    }
+    Optional<ClusterLook> look = health.cluster();
     String cluster = membership.cluster();
     to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterLook::view).isPresent() ? 1 : 0, cluster);
     to.add(
@@ -188,7 +206,7 @@ final class NodeMetrics {
     to.add(Metric.CLUSTER_EPOCH, view.epoch(), cluster);
     view.nodes().forEach((state, count) -> to.add(Metric.CLUSTER_NODES, count, cluster, state));
     view.names().forEach(name -> to.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));
-    away.get().stream()
+    health.awayNodes().stream()
         .filter(AwayNode::lost)
         .filter(node -> !view.names().contains(node.name()))
         .forEach(node -> to.add(Metric.CLUSTER_NODE_UP, 0, cluster, node.name()));

@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.PathMonitor;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
@@ -12,6 +13,7 @@ import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
@@ -20,7 +22,6 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
-import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
@@ -35,7 +36,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final Scans scans;
   private final NodeMetrics metrics;
   private final LiveFeed live;
-  private final Reminder reminder;
+  private final NodeHealth health;
   private final EventFeed events;
   private final Env env;
   private volatile Future<?> pathChecks = CompletableFuture.completedFuture(null);
@@ -48,6 +49,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
       Scans scans,
       NodeIscsi iscsi,
       Insight insight,
+      NodeHealth health,
       EventFeed events,
       Env env) {
     this.config = config;
@@ -56,11 +58,11 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     this.scans = scans;
     this.events = events;
     this.env = env;
-    this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, env);
-    Supplier<LiveView> view = () -> new LiveView(slots, arrays, scans, events, insight, env);
-    this.live = new LiveFeed(view.get()::now, env);
-    // a new view each time: an old one may answer with what it saw ten minutes ago
-    this.reminder = new Reminder(() -> view.get().concerns(), env);
+    this.health = health;
+    this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, health);
+    this.live =
+        new LiveFeed(
+            new LiveView(slots, arrays, scans, iscsi, events, insight, health, env)::now, env);
   }
 
   /** The status of a node that is not in its cluster yet. */
@@ -71,6 +73,14 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     }
 
     @Override
+    public Health health() {
+      return new Health(
+          name,
+          List.of(),
+          List.of("Node %s is starting and has not checked anything yet.".formatted(name)));
+    }
+
+    @Override
     public List<String> notReady() {
       return List.of("node %s is not in its cluster yet".formatted(name));
     }
@@ -78,7 +88,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
 
   /** The node serves from now on. */
   public void start() {
-    reminder.start();
+    health.start();
     pathChecks = env.repeat("check the paths of members", PathMonitor.INTERVAL, this::checkPaths);
     serves = true;
   }
@@ -91,7 +101,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   @Override
   public void close() {
     serves = false;
-    reminder.close();
+    health.close();
     pathChecks.cancel(false);
   }
 
@@ -105,11 +115,16 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     return Optional.of(live);
   }
 
+  @Override
+  public Health health() {
+    return health.current();
+  }
+
   /** What the node lacks of what its command line and its configuration file ask of it. */
   @Override
   public List<String> notReady() {
     if (!serves) {
-      return List.of("node %s is starting, or stopping".formatted(config.name()));
+      return List.of("node %s is starting or stopping".formatted(config.name()));
     }
     Stream<String> missing =
         Stream.concat(
@@ -145,6 +160,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     return leased
         ? Optional.empty()
         : Optional.of(
-            "the lease is over: ZooKeeper at %s has not renewed it".formatted(look.zookeeper()));
+            "the lease has expired: ZooKeeper at %s has not renewed it"
+                .formatted(look.zookeeper()));
   }
 }

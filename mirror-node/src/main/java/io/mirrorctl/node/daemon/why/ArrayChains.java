@@ -39,9 +39,7 @@ final class ArrayChains {
     if (array.clients().isPresent()) {
       UnderWay.Oldest oldest = array.clients().get();
       all.add(
-          Waiter.of(
-                  first(oldest.requests(), "request of a client", "requests of clients"),
-                  "an answer")
+          Waiter.of(first(oldest.requests(), "client request", "client requests"), "a response")
               .atLeast(oldest.atLeastMillis())
               .because(reasons));
     } else {
@@ -57,8 +55,8 @@ final class ArrayChains {
     array.searched().forEach(disk -> all.add(searched(disk)));
     if (array.paused()) {
       all.add(
-          Waiter.of("the copying between members", "somebody who lets it go on")
-              .advising("it was paused; mirrorctl sync %s --resume".formatted(array.name())));
+          Waiter.of("the sync", "an operator to resume it")
+              .advising("it was paused; run mirrorctl sync %s --resume".formatted(array.name())));
     }
     return all.stream().map(waiter -> waiter.in(array.name())).toList();
   }
@@ -88,7 +86,7 @@ final class ArrayChains {
       List<Waiter> because =
           before.isPresent()
               ? List.of(
-                  Waiter.of("this one", "the command before it: " + before.get())
+                  Waiter.of("this command", "the previous command: " + before.get())
                       .since(command.millis()))
               : reasonsOfChanges();
       all.add(node.command(command, because));
@@ -135,19 +133,21 @@ final class ArrayChains {
           of(slot, first(requests, "write", "writes"), "%s to finish copying that range", millis);
       case ArrayWait.Unrecorded(var disks, long millis) ->
           Waiter.of(
-                  "what is written now",
+                  "each new write",
                   "the other disks to record that %s failed".formatted(String.join(", ", disks)))
               .since(millis)
               .because(ownWaits());
       case ArrayWait.OtherDisk(String disk, String found, long millis) ->
           Waiter.of(
                   "disk " + disk,
-                  "its server to have it again: another disk answers, with " + found)
+                  "its server to export it again: a different disk responds, with " + found)
               .by(disk)
               .since(millis)
               .advising(
-                  "serve the correct disk at that address, or continue with one copy fewer: mirrorctl fail %s %s"
-                      .formatted(array.name(), ShellWord.of(disk)));
+                  canContinueWithout(disk)
+                      ? "serve the correct disk at that address. To use an empty replacement there, run mirrorctl add %1$s %2$s. To continue with one copy fewer, run mirrorctl fail %1$s %2$s"
+                          .formatted(array.name(), ShellWord.of(disk))
+                      : "serve the correct disk at that address, because no other in-sync disk responds");
       case ArrayWait.PagesUnderWay(int requests, long millis) ->
           Waiter.of(first(requests, "write", "writes"), "bitmap pages to be written to all disks")
               .since(millis)
@@ -187,7 +187,7 @@ final class ArrayChains {
     Waiter waiter =
         Waiter.of(
                 held.requests() == 0 ? "member I/O" : first(held.requests(), "request", "requests"),
-                "the end of a change of the members")
+                "a member change to finish")
             .since(held.millis())
             .because(because);
     return holder.flatMap(ArrayLocks.Entry::node).map(waiter::by).orElse(waiter);
@@ -199,13 +199,22 @@ final class ArrayChains {
         .map(disk ->
             Waiter.of(
                     first(disk.requests().requests(), "request", "requests"),
-                    "disk %s to answer".formatted(disk.name()))
+                    "disk %s to respond".formatted(disk.name()))
                 .by(disk.name())
                 .atLeast(disk.requests().atLeastMillis())
-                .advising(
-                    "check whether the disk still works; if it does not, continue with one copy fewer: mirrorctl fail %s %s"
-                        .formatted(array.name(), ShellWord.of(disk.name()))))
+                .advising(advice(disk.name())))
         .toList();
+  }
+
+  private String advice(String disk) {
+    return canContinueWithout(disk)
+        ? "check whether the disk still works; if it does not, continue with one copy fewer: mirrorctl fail %s %s"
+            .formatted(array.name(), ShellWord.of(disk))
+        : "restore the disk or its connection, because no other in-sync disk responds";
+  }
+
+  private boolean canContinueWithout(String disk) {
+    return array.workingCopies().stream().anyMatch(other -> !other.equals(disk));
   }
 
   private Waiter takeover(WaitSources.Left left) {
@@ -297,7 +306,7 @@ final class ArrayChains {
       return "its message to be written";
     }
     return number(resource, ACK)
-        .map(slot -> "the answer of %s to a message".formatted(nodeOf(slot)))
+        .map(slot -> "%s to acknowledge a message".formatted(nodeOf(slot)))
         .or(() -> number(resource, "bitmap").map("slot %d"::formatted))
         .or(() ->
             number(resource, "range")

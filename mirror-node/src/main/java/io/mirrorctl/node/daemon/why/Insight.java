@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon.why;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -194,10 +196,23 @@ public final class Insight implements AutoCloseable {
         array.clients().underWay().oldest(),
         array.mirror().waits(),
         array.status().members().stream().flatMap(m -> disk(m.disk()).stream()).toList(),
+        array.status().members().stream()
+            .filter(member -> member.state() instanceof MemberState.InSync)
+            .map(ArrayStatus.MemberStatus::disk)
+            .filter(this::responds)
+            .toList(),
         array.sync().progress().map(SyncProgress::action),
         array.sync().isPaused() && !array.sync().isSettled(),
         announcements.searched(array.name()),
         array.shared().map(shared -> source(shared, cluster)));
+  }
+
+  private boolean responds(String name) {
+    return arrays
+        .disk(name)
+        .filter(disk ->
+            disk.isConnected() && disk.underWay().oldestMillis() < WaitChains.SHORTEST_MILLIS)
+        .isPresent();
   }
 
   private Optional<WaitSources.Disk> disk(String name) {

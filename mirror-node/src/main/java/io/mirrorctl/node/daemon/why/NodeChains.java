@@ -20,7 +20,7 @@ record NodeChains(WaitSources seen) {
 
   Waiter command(WaitSources.Command command, List<Waiter> because) {
     Waiter waiter =
-        Waiter.of("the command " + command.text(), self() + " to carry it out")
+        Waiter.of("the command " + command.text(), self() + " to execute it")
             .since(command.millis())
             .because(because);
     return command.array().map(waiter::in).orElse(waiter);
@@ -32,7 +32,7 @@ record NodeChains(WaitSources seen) {
     seen.silence()
         .ifPresent(why ->
             found.add(
-                Waiter.of(self(), "its own part in the cluster to answer: " + why)
+                Waiter.of(self(), "its membership service to respond: " + why)
                     .advising(
                         "check its log for details; if the problem persists, restart the node")));
     seen.cluster()
@@ -51,7 +51,7 @@ record NodeChains(WaitSources seen) {
     Waiter waiter =
         Waiter.of(
                 self(),
-                "its return into cluster %s, by ZooKeeper at %s: %s"
+                "readmission to cluster %s through ZooKeeper at %s: %s"
                     .formatted(cluster.cluster(), cluster.zookeeper(), out.reason()))
             .since(out.millis());
     return waiter.advising(
@@ -85,7 +85,7 @@ record NodeChains(WaitSources seen) {
   private static String what(ClusterLook cluster, ClusterLook.Hold hold) {
     return switch (hold.cause()) {
       case LEASE -> "ZooKeeper at %s to renew its lease".formatted(cluster.zookeeper());
-      case REGROUP -> "the nodes to agree on who is there";
+      case REGROUP -> "the nodes to agree on the membership";
       case JOINING -> "the node to join the cluster";
       case LEAVING -> "the node to leave the cluster";
     };
@@ -96,7 +96,7 @@ record NodeChains(WaitSources seen) {
         .lease()
         .filter(ClusterLook.LeaseLook::zookeeperSilent)
         .map(lease ->
-            Waiter.of(self(), "ZooKeeper at %s to answer".formatted(cluster.zookeeper()))
+            Waiter.of(self(), "ZooKeeper at %s to respond".formatted(cluster.zookeeper()))
                 .atLeast(lease.sinceRenewalMillis())
                 .advising(
                     ("check that it is up and reachable from this host; I/O of clustered"
@@ -113,14 +113,16 @@ record NodeChains(WaitSources seen) {
     return peer.waiting()
         .map(why ->
             Waiter.of(
-                    "the takeover of what %s did".formatted(peer.name()),
-                    "it to be surely dead: " + why)
+                    "the takeover from %s".formatted(peer.name()),
+                    "confirmation that it can no longer write: " + why)
                 .by(peer.name())
                 .atLeast(peer.silentMillis())
                 .advising(
-                    ("to continue without the fence command, power %s off first, because it corrupts"
-                            + " data if it can still write, and then run mirrorctl eject %s --fenced")
-                        .formatted(peer.name(), peer.name())));
+                    !peer.needsFencing()
+                        ? "no action is needed, because the takeover starts automatically"
+                        : ("to continue without the fence command, power %s off first, because it corrupts"
+                                + " data if it can still write, and then run mirrorctl eject %s --fenced")
+                            .formatted(peer.name(), peer.name())));
   }
 
   /** What is wrong with another node, if that is known. */
@@ -139,8 +141,8 @@ record NodeChains(WaitSources seen) {
                 .by(peer.name())
                 .since(peer.silentMillis())
                 .advising(
-                    "look after it and its host; it is taken for dead when its session ends, or at"
-                        + " once by mirrorctl eject "
+                    "check the node and its host. It is declared dead when its session expires. To remove it"
+                        + " immediately, run mirrorctl eject "
                         + peer.name()))
         : Optional.empty();
   }

@@ -19,8 +19,21 @@ public final class RunningCommands {
   /** Requests that only look, or wait because that is what was asked for. */
   private static final Set<String> LOOKS =
       Set.of(
-          "config", "detail", "status", "members", "fencing", "quorum", "locks", "why", "monitor",
-          "wait", "dry-run", "targets", "disk-io");
+          "config",
+          "detail",
+          "status",
+          "members",
+          "fencing",
+          "quorum",
+          "locks",
+          "why",
+          "problems",
+          "risks",
+          "monitor",
+          "wait",
+          "dry-run",
+          "targets",
+          "disk-io");
 
   private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
   private final Env env;

@@ -105,7 +105,7 @@ final class WaitChains {
 
   private Waiter away(AbsentArray away) {
     Waiter waiter =
-        Waiter.of("a client of " + away.array(), "it to be in use here: " + away.reason())
+        Waiter.of("a client of " + away.array(), "it to start on this node: " + away.reason())
             .in(away.array());
     Waiter timed = away.millis().isPresent() ? waiter.since(away.millis().getAsLong()) : waiter;
     return switch (away.cause()) {

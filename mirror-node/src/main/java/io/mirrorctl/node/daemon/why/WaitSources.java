@@ -34,6 +34,7 @@ record WaitSources(
    * @param clients requests of clients
    * @param inside what is in the way of requests
    * @param disks those with requests under way
+   * @param workingCopies the in-sync disks that respond
    * @param working what is being copied or checked: resync, recovery, check, repair or checksums
    * @param paused whether copying is, with something left to copy
    * @param searched disks that other nodes are adding
@@ -44,6 +45,7 @@ record WaitSources(
       Optional<UnderWay.Oldest> clients,
       List<ArrayWait> inside,
       List<Disk> disks,
+      List<String> workingCopies,
       Optional<String> working,
       boolean paused,
       List<AnnouncedDisks.Searched> searched,

@@ -54,7 +54,7 @@ class HeadNewsTest {
 
     look(status(Optional.empty(), "up"));
     look(status(Optional.of("n2"), "up"));
-    assertThat(told()).containsExactly("master-changed: vol n2 is its master now");
+    assertThat(told()).containsExactly("master-changed: vol n2 is now the master of its LUN");
   }
 
   @Test

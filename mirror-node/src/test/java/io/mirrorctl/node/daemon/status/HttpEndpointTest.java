@@ -7,7 +7,10 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.Severity;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -20,6 +23,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandlers;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -37,13 +41,22 @@ class HttpEndpointTest {
   private final HttpClient client = HttpClient.newHttpClient();
   private List<String> missing = List.of();
   private volatile String node = "n1";
-  private volatile List<LiveState.Concern> concerns = List.of();
+  private volatile List<Problem> problems = List.of();
   private final LiveFeed feed = new LiveFeed(this::state, Env.system());
   private HttpEndpoint endpoint;
 
   private LiveState state() {
     return new LiveState(
-        node, Optional.empty(), concerns, List.of(), List.of(), List.of(), List.of(), List.of());
+        node,
+        Optional.empty(),
+        new Health(node, problems, List.of()),
+        List.of(),
+        List.of(),
+        List.of(),
+        List.of(),
+        List.of(),
+        List.of(),
+        List.of());
   }
 
   private final class Told implements HttpEndpoint.Source {
@@ -58,6 +71,11 @@ class HttpEndpointTest {
     @Override
     public List<String> notReady() {
       return missing;
+    }
+
+    @Override
+    public Health health() {
+      return state().health();
     }
 
     @Override
@@ -164,10 +182,10 @@ class HttpEndpointTest {
   @Test
   void thePageComesWithAStateInWhichNamesStayText() {
     node = "\"><b>$1";
-    concerns =
+    problems =
         List.of(
-            LiveState.Concern.of(LiveState.Level.CRITICAL, "</h1><b> has failed"),
-            LiveState.Concern.of(LiveState.Level.WARNING, "Node a&b is gone"));
+            problem(Severity.CRITICAL, "</h1><b> has failed"),
+            problem(Severity.WARNING, "Node a&b is gone"));
 
     Awaitility.await()
         .untilAsserted(() ->
@@ -175,7 +193,7 @@ class HttpEndpointTest {
                 .contains(
                     "data-state=\"{&quot;node&quot;:&quot;\\&quot;&gt;&lt;b&gt;$1&quot;,",
                     ">Node &quot;&gt;&lt;b&gt;$1</p>",
-                    "<h1>&lt;/h1&gt;&lt;b&gt; has failed</h1><p>Node a&amp;b is gone</p>")
+                    "<h1>&lt;/h1&gt;&lt;b&gt; has failed</h1><p>Run: &lt;b&gt;</p><p>Node a&amp;b is gone</p>")
                 .doesNotContain("<b>", "<h1>Connecting"));
   }
 
@@ -300,5 +318,27 @@ class HttpEndpointTest {
 
       assertThat(slow.getInputStream().read()).isEqualTo(-1);
     }
+  }
+
+  @Test
+  void healthListsOneProblemPerLineAndNeverFailsALivenessProbe() throws Exception {
+    assertThat(send("GET", "/health").body()).isEqualTo("ok\n");
+    problems = List.of(problem(Severity.CRITICAL, "a\nok"));
+    HttpResponse<String> response = send("GET", "/health");
+    assertThat(response.statusCode()).isEqualTo(200);
+    assertThat(response.body()).isEqualTo("critical\ncritical [code] a\\x0aok Run: <b>\n");
+  }
+
+  private Problem problem(Severity severity, String message) {
+    return new Problem(
+        "code",
+        severity,
+        "",
+        "",
+        List.of(node),
+        Instant.EPOCH,
+        message,
+        "Run:",
+        Optional.of("<b>"));
   }
 }

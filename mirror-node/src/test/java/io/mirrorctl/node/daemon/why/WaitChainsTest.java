@@ -27,17 +27,17 @@ class WaitChainsTest {
   private static final ClusterLook.Peer N3 = alive("n3", 3);
 
   private static ClusterLook.Peer alive(String name, int number) {
-    return new ClusterLook.Peer(name, number, 10 + number, 900, false, Optional.empty());
+    return new ClusterLook.Peer(name, number, 10 + number, 900, false, Optional.empty(), false);
   }
 
   private static ClusterLook.Peer silent(ClusterLook.Peer peer, long millis) {
     return new ClusterLook.Peer(
-        peer.name(), peer.number(), peer.incarnation(), millis, true, Optional.empty());
+        peer.name(), peer.number(), peer.incarnation(), millis, true, Optional.empty(), false);
   }
 
   private static ClusterLook.Peer dying(ClusterLook.Peer peer, String why) {
     return new ClusterLook.Peer(
-        peer.name(), peer.number(), peer.incarnation(), 20_000, true, Optional.of(why));
+        peer.name(), peer.number(), peer.incarnation(), 20_000, true, Optional.of(why), true);
   }
 
   private static ClusterLook cluster(
@@ -105,6 +105,7 @@ class WaitChainsTest {
         clients == 0 ? Optional.empty() : Optional.of(new UnderWay.Oldest(3, clients)),
         inside,
         List.of(),
+        List.of("/a"),
         Optional.empty(),
         false,
         List.of(),
@@ -172,9 +173,9 @@ class WaitChainsTest {
 
     assertThat(told)
         .containsExactly(
-            "the first of 3 requests of clients < an answer >=11000",
-            "  the first of 3 requests < the end of a change of the members [n2] 12000",
-            "    n2 < the answer of n3 to a message [n3] 11900",
+            "the first of 3 client requests < a response >=11000",
+            "  the first of 3 requests < a member change to finish [n2] 12000",
+            "    n2 < n3 to acknowledge a message [n3] 11900",
             "      the cluster < a heartbeat from n3 [n3] 12500");
   }
 
@@ -193,10 +194,10 @@ class WaitChainsTest {
 
     assertThat(told)
         .containsExactly(
-            "the command fail m /b < n1 to carry it out 4100",
+            "the command fail m /b < n1 to execute it 4100",
             "  n1 < its turn to change the array or to broadcast a message [n2] 4000",
-            "the command remove m /b < n1 to carry it out 2000",
-            "  this one < the command before it: fail m /b 2000");
+            "the command remove m /b < n1 to execute it 2000",
+            "  this command < the previous command: fail m /b 2000");
   }
 
   @Test
@@ -237,7 +238,7 @@ class WaitChainsTest {
 
     assertThat(told)
         .containsExactly(
-            "the first of 3 requests of clients < an answer >=2000",
+            "the first of 3 client requests < a response >=2000",
             "  the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
     assertThat(told(sources(Optional.of(cluster), array(0, List.of(), Optional.empty()))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
@@ -252,12 +253,12 @@ class WaitChainsTest {
                     cluster(
                         Optional.empty(),
                         LEASE,
-                        dying(N2, "its session is over, the fence agent says not yet: no power"))),
+                        dying(N2, "its session is over, fencing has not succeeded yet: no power"))),
                 array(0, List.of(), Optional.of(shared()))));
 
     assertThat(told).hasSize(1);
     assertThat(told.getFirst().what())
-        .contains("surely dead", "the fence agent says not yet: no power");
+        .contains("can no longer write", "fencing has not succeeded yet: no power");
     assertThat(told.getFirst().by()).contains("n2");
     assertThat(told.getFirst().advice().orElseThrow()).contains("mirrorctl eject n2 --fenced");
   }
@@ -292,6 +293,7 @@ class WaitChainsTest {
             List.of(
                 new WaitSources.Disk("/a", new UnderWay.Oldest(1, 0)),
                 new WaitSources.Disk("/b", new UnderWay.Oldest(4, 7400))),
+            List.of("/a"),
             Optional.empty(),
             false,
             List.of(),
@@ -301,9 +303,9 @@ class WaitChainsTest {
 
     assertThat(told(sources(Optional.empty(), array)))
         .containsExactly(
-            "the first of 2 requests of clients < an answer >=7000",
+            "the first of 2 client requests < a response >=7000",
             "  the first of 2 writes < bitmap pages to be written to all disks 7500",
-            "    the first of 4 requests < disk /b to answer [/b] >=7400");
+            "    the first of 4 requests < disk /b to respond [/b] >=7400");
     assertThat(told.getFirst().because().getFirst().because().getFirst().advice().orElseThrow())
         .contains("mirrorctl fail m /b");
     assertThat(told.getFirst().array()).contains("m");
@@ -317,6 +319,7 @@ class WaitChainsTest {
             Optional.of(new UnderWay.Oldest(2, 7000)),
             List.of(new ArrayWait.OtherDisk("/b", "a member of web", 7500)),
             List.of(),
+            List.of("/a"),
             Optional.empty(),
             false,
             List.of(),
@@ -324,8 +327,8 @@ class WaitChainsTest {
 
     assertThat(told(sources(Optional.empty(), array)))
         .containsExactly(
-            "the first of 2 requests of clients < an answer >=7000",
-            "  disk /b < its server to have it again: another disk answers, with a member of web [/b] 7500");
+            "the first of 2 client requests < a response >=7000",
+            "  disk /b < its server to export it again: a different disk responds, with a member of web [/b] 7500");
   }
 
   @Test
@@ -339,7 +342,7 @@ class WaitChainsTest {
                         List.of(new ArrayWait.Suspended(1, 2, 2100)),
                         Optional.of(shared(granted("bitmap0001", 1, "PW")))))))
         .containsExactly(
-            "the first of 3 requests of clients < an answer >=2000",
+            "the first of 3 client requests < a response >=2000",
             "  the first of 2 writes < n2 to finish copying that range [n2] 2100");
   }
 
@@ -354,7 +357,7 @@ class WaitChainsTest {
                         List.of(new ArrayWait.Unrecorded(ImmutableList.of("/b"), 3000)),
                         Optional.of(shared(waits("token", 0, 2900, "n2")))))))
         .containsExactly(
-            "what is written now < the other disks to record that /b failed 3000",
+            "each new write < the other disks to record that /b failed 3000",
             "  n1 < its turn to change the array or to broadcast a message [n2] 2900");
   }
 
@@ -364,7 +367,7 @@ class WaitChainsTest {
 
     assertThat(told(sources(Optional.of(out(0)))))
         .containsExactly(
-            "n1 < its return into cluster c, by ZooKeeper at zk:2181: its session was lost 0");
+            "n1 < readmission to cluster c through ZooKeeper at zk:2181: its session was lost 0");
     assertThat(told(sources(Optional.of(cluster(Optional.of(hold), LEASE)))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 0");
   }
@@ -382,6 +385,7 @@ class WaitChainsTest {
                     Optional.empty(),
                     List.of(),
                     List.of(),
+                    List.of("/a"),
                     Optional.empty(),
                     true,
                     List.of(),
@@ -398,10 +402,10 @@ class WaitChainsTest {
 
     assertThat(told(seen))
         .containsExactly(
-            "the copying between members < somebody who lets it go on ?",
-            "a client of m < it to be in use here: its session was lost 8100",
-            "  n1 < its return into cluster c, by ZooKeeper at zk:2181: its session was lost 8000",
-            "a client of later < it to be in use here: disk x is not there ?");
+            "the sync < an operator to resume it ?",
+            "a client of m < it to start on this node: its session was lost 8100",
+            "  n1 < readmission to cluster c through ZooKeeper at zk:2181: its session was lost 8000",
+            "a client of later < it to start on this node: disk x is not there ?");
     assertThat(WaitChains.of(seen).getFirst().advice().orElseThrow())
         .contains("mirrorctl sync own --resume");
   }
@@ -420,7 +424,7 @@ class WaitChainsTest {
 
     assertThat(told(seen))
         .containsExactly(
-            "the command stop m < n1 to carry it out 4000",
+            "the command stop m < n1 to execute it 4000",
             "  n1 < disk /dev/b to complete earlier writes, which could still change it [/dev/b] ?");
   }
 
@@ -437,8 +441,8 @@ class WaitChainsTest {
 
     assertThat(told(seen))
         .containsExactly(
-            "the first of 3 requests of clients < an answer >=3000",
-            "  n1 < its own part in the cluster to answer: the members: no answer within 5 s ?");
+            "the first of 3 client requests < a response >=3000",
+            "  n1 < its membership service to respond: the members: no answer within 5 s ?");
   }
 
   @Test
@@ -448,7 +452,7 @@ class WaitChainsTest {
 
     assertThat(told(sources(Optional.empty(), working("check"), check))).isEmpty();
     assertThat(told(sources(Optional.empty(), working("recovery"), check)))
-        .containsExactly("the command check m < n1 to carry it out 9000");
+        .containsExactly("the command check m < n1 to execute it 9000");
   }
 
   private static WaitSources.OfArray working(String action) {
@@ -457,6 +461,7 @@ class WaitChainsTest {
         Optional.empty(),
         List.of(),
         List.of(),
+        List.of("/a"),
         Optional.of(action),
         false,
         List.of(),
@@ -471,6 +476,7 @@ class WaitChainsTest {
             Optional.empty(),
             List.of(),
             List.of(),
+            List.of("/a"),
             Optional.empty(),
             false,
             List.of(new AnnouncedDisks.Searched("/dev/x", "1:2:3:4", 6000)),

@@ -1,0 +1,141 @@
+package io.mirrorctl.cli.command.watch;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.health.NodeHealth;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+
+/**
+ * Reports that the monitored node has died or hangs, which the node cannot report itself.
+ *
+ * <p>Threading: any thread.
+ */
+final class NodeWatchdog implements AutoCloseable {
+  static final Duration TIMEOUT = Duration.ofSeconds(30);
+  private static final Duration INTERVAL = Duration.ofSeconds(5);
+
+  private final NodeClient node;
+  private final Consumer<NodeEvent> events;
+  private final Env env;
+  private final AtomicBoolean pinging = new AtomicBoolean();
+  private volatile Future<?> timer = CompletableFuture.completedFuture(null);
+  private long lastResponseMillis;
+  private boolean connected;
+  private boolean announcesStops;
+  private boolean stopAnnounced;
+  private boolean reported;
+
+  NodeWatchdog(NodeClient node, Consumer<NodeEvent> events, Env env) {
+    this.node = node;
+    this.events = events;
+    this.env = env;
+    this.lastResponseMillis = env.millis();
+  }
+
+  void start() {
+    timer = env.repeat("check that the node responds", INTERVAL, this::check);
+  }
+
+  /** Reports a node that has been silent for too long, and then queries it, which can block. */
+  void check() {
+    checkSilence();
+    if (pinging.compareAndSet(false, true)) {
+      try {
+        ping();
+      } finally {
+        pinging.set(false);
+      }
+    }
+  }
+
+  private void ping() {
+    try {
+      var _ = node.ask(new NodeRequest.Problems());
+      responded(true);
+    } catch (IOException e) {
+      if (e instanceof CommandException refusal && refusal.code() != ExitCode.NO_NODE) {
+        responded(false); // The node is busy or runs an earlier release.
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private synchronized void responded(boolean currentRelease) {
+    lastResponseMillis = env.millis();
+    if (!connected) {
+      stopAnnounced = false;
+    }
+    connected = true;
+    announcesStops = currentRelease;
+    if (reported) {
+      reported = false;
+      publish(EventKind.NODE_REACHABLE, "responds again.");
+    }
+  }
+
+  synchronized void onEvent(NodeEvent event) {
+    stopAnnounced |= EventKind.NODE_STOPPING.matches(event);
+  }
+
+  /**
+   * Handles the end of the event stream. A node that still responds has merely dropped this client.
+   */
+  void disconnected() {
+    synchronized (this) {
+      if (!connected) {
+        return;
+      }
+      connected = false;
+      if (stopAnnounced || !announcesStops) {
+        return;
+      }
+    }
+    ping();
+    synchronized (this) {
+      if (!connected) {
+        alarm("has exited unexpectedly");
+      }
+    }
+  }
+
+  private synchronized void checkSilence() {
+    Duration limit = stopAnnounced ? NodeHealth.PLANNED_WORK_LIMIT : TIMEOUT;
+    if (env.millis() - lastResponseMillis >= limit.toMillis()) {
+      alarm(stopAnnounced ? "was stopped and has not been restarted" : "does not respond");
+    }
+  }
+
+  private void alarm(String fault) {
+    if (!reported) {
+      reported = true;
+      publish(
+          EventKind.NODE_UNREACHABLE,
+          fault + ", so it serves no arrays. Check its log, and restart it.");
+    }
+  }
+
+  private void publish(EventKind kind, String predicate) {
+    events.accept(
+        Events.ofMonitor(
+            env.wallClock().instant(),
+            kind,
+            "The node at %s %s".formatted(node.socket(), predicate)));
+  }
+
+  @Override
+  public void close() {
+    timer.cancel(false);
+  }
+}

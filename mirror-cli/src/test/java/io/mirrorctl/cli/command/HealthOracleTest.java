@@ -1,0 +1,229 @@
+package io.mirrorctl.cli.command;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.dlm.zookeeper.TcpProxy;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.process.Node;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * The client is the oracle: if it has received an error or has waited 10 seconds, health is
+ * critical and names the cause.
+ */
+@Tag("slow")
+class HealthOracleTest {
+  private static final String TARGET = "iqn.2026-01.com.example:shop";
+
+  @TempDir Path directory;
+  private final Deque<AutoCloseable> resources = new ArrayDeque<>();
+
+  @AfterEach
+  void stop() throws Exception {
+    for (AutoCloseable resource : resources) {
+      resource.close();
+    }
+  }
+
+  private <T extends AutoCloseable> T own(T resource) {
+    resources.push(resource);
+    return resource;
+  }
+
+  private HealthRig start(NodeConfig config) throws Exception {
+    Node node =
+        Node.start(
+            config
+                .withSocket(directory.resolve(config.name()))
+                .withHttp(HttpAddress.parse(":0"))
+                .withDiskTimeout(Duration.ZERO),
+            Env.system());
+    resources.push(node::kill);
+    return new HealthRig(node, directory);
+  }
+
+  private String zookeeper() throws Exception {
+    return own(EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk"))))
+        .connectString();
+  }
+
+  private List<UnreliableDisk> disks(BitmapKind kind) throws IOException {
+    List<Path> files = CommandRig.disks(directory, kind, "a", "b");
+    return List.of(own(new UnreliableDisk(files.get(0))), own(new UnreliableDisk(files.get(1))));
+  }
+
+  private void hang(UnreliableDisk disk) {
+    disk.hang();
+    resources.push(disk::recover);
+  }
+
+  private static boolean write(HealthRig node) throws IOException {
+    node.node().device("m").write(0, ByteBuffer.allocate(4096));
+    return true;
+  }
+
+  private static Future<Boolean> stalledWrite(HealthRig node) throws Exception {
+    Future<Boolean> write = Await.start(Env.system().io(), () -> write(node));
+    assertThat(Await.ends(write, Duration.ofSeconds(10)) && write.state() == Future.State.SUCCESS)
+        .isFalse();
+    return write;
+  }
+
+  private static void assertCritical(HealthRig node, Object cause) throws IOException {
+    assertThat(node.health().problems())
+        .anyMatch(problem ->
+            problem.severity() == Severity.CRITICAL && problem.text().contains(cause.toString()));
+    assertThat(node.run("status", "--test").code()).isOne();
+  }
+
+  @Test
+  void aDiskHangsAndThenTheLastOneReturnsErrors() throws Exception {
+    List<UnreliableDisk> disks = disks(BitmapKind.INTERNAL);
+    HealthRig node = start(NodeConfig.of("n1"));
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    hang(disks.get(1));
+    Future<Boolean> write = stalledWrite(node);
+    assertCritical(node, disks.get(1));
+    node.applyRemedy(ProblemCode.DISK_UNRESPONSIVE, disks.get(1));
+    assertThat(write.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
+
+    disks.get(0).failRequests();
+    BlockDevice client = node.node().device("m");
+    assertThatThrownBy(() -> client.read(0, ByteBuffer.allocate(4096)))
+        .isInstanceOf(IOException.class);
+    assertCritical(node, disks.get(0));
+
+    disks.forEach(UnreliableDisk::recover);
+    client.read(0, ByteBuffer.allocate(4096));
+    node.applyRemedy(ProblemCode.ARRAY_DEGRADED, disks.get(1));
+    node.applyRemedy(ProblemCode.DISK_ERRORS, disks.get(0));
+    node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(0));
+    node.awaitHealthy();
+  }
+
+  @Test
+  void bothDisksAreWiped() throws Exception {
+    List<Path> disks = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
+    HealthRig node = start(NodeConfig.of("n1"));
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() -> {
+          for (Path disk : disks) {
+            NodeRig.overwrite(disk, 4096, "\0\0\0\0");
+          }
+          assertThatThrownBy(() -> write(node)).isInstanceOf(IOException.class);
+        });
+    assertCritical(node, directory);
+    await().until(() -> node.run("status").out().startsWith("m : failed"));
+  }
+
+  @Test
+  void allDisksAndZooKeeperHang() throws Exception {
+    List<UnreliableDisk> disks = disks(BitmapKind.CLUSTERED);
+    TcpProxy link = own(new TcpProxy(zookeeper()));
+    HealthRig node = start(NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString())));
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    disks.forEach(this::hang);
+    link.hold();
+    var _ = stalledWrite(node);
+    assertCritical(node, "ZooKeeper");
+    assertThat(node.run("status").out())
+        .contains("may be outdated")
+        .doesNotContain("mirrorctl fail");
+    assertThat(node.run("why").out()).doesNotContain("mirrorctl fail");
+    await().atMost(GiveUp.AFTER).until(() -> node.run("status").out().startsWith("m : halted"));
+
+    disks.forEach(UnreliableDisk::recover);
+    link.restore();
+    node.awaitHealthy();
+    assertThat(write(node)).isTrue();
+  }
+
+  private HealthRig head(String zookeeper, String name, List<Path> disks) throws Exception {
+    HealthRig node =
+        start(
+            NodeConfig.of(ClusterConfig.of("c", name, zookeeper).withFence("false"))
+                .withTargets(
+                    new TargetConfig(
+                        List.of(new Endpoint.Tcp("127.0.0.1", 0)), Optional.empty(), List.of())));
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    return node;
+  }
+
+  @Test
+  void aNodeReportsTheProblemsOfAnotherAndThenItsDeath() throws Exception {
+    String zookeeper = zookeeper();
+    List<Path> shared = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
+    HealthRig one = head(zookeeper, "n1", shared);
+    HealthRig two = head(zookeeper, "n2", shared);
+    one.succeed("target", "create", TARGET, "--mode", "active-active");
+    await().until(() -> one.node().ask(new NodeRequest.Targets()).getFirst().heads().size() == 2);
+
+    List<NodeEvent> events = new CopyOnWriteArrayList<>();
+    List.of(one, two).forEach(node -> resources.push(node.node().listen(events::add)));
+    one.succeed("replace", "m", shared.get(1), "--with", one.emptyDisk(), "--wait");
+    await()
+        .untilAsserted(() ->
+            assertThat(events)
+                .filteredOn(EventKind.MEMBER_FAILED::matches)
+                .extracting(NodeEvent::severity)
+                .containsExactly(Severity.INFO, Severity.INFO));
+    two.applyRemedy(ProblemCode.DISK_FAILED, "replaced");
+
+    two.succeed(
+        "assemble",
+        "own",
+        CommandRig.disks(directory, BitmapKind.INTERNAL, "x", "y").getFirst(),
+        "--run");
+    assertThat(one.awaitProblem(ProblemCode.ARRAY_DEGRADED, "own").nodes()).containsExactly("n2");
+    one.succeed("status", "--test");
+
+    two.node().kill();
+    one.awaitProblem(ProblemCode.TAKEOVER_BLOCKED, "n2");
+    assertCritical(one, "n2");
+    one.applyRemedy(ProblemCode.TAKEOVER_BLOCKED, "n2");
+    one.applyRemedy(ProblemCode.ISCSI_PATH_DOWN, "n2");
+    one.awaitHealthy();
+  }
+
+  @Test
+  void aDeadNodeIsEjected() throws Exception {
+    String zookeeper = zookeeper();
+    HealthRig one = start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
+    start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper))).node().kill();
+    one.applyRemedy(ProblemCode.NODE_DOWN, "n2");
+    one.awaitHealthy();
+  }
+}

@@ -1,0 +1,111 @@
+package io.mirrorctl.cli.command;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.Certificates;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.process.DiskServer;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Each command that a problem prints is run as printed, and must resolve the problem. */
+class HealthRemediesTest {
+  @TempDir Path directory;
+  private NodeRig rig;
+  private HealthRig node;
+  private List<Path> disks;
+
+  @BeforeEach
+  void start() throws Exception {
+    rig = NodeRig.start(directory);
+    node = new HealthRig(rig.node(), directory);
+    disks = rig.members(BitmapKind.INTERNAL, "a", "b & <c>");
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    rig.close();
+  }
+
+  @Test
+  void aFailedDiskIsReAdded() throws IOException {
+    node.succeed("fail", "m", disks.get(1));
+    assertThat(node.health().status()).isEqualTo("warning");
+    node.applyRemedy(ProblemCode.ARRAY_DEGRADED, disks.get(1));
+    node.awaitHealthy();
+  }
+
+  @Test
+  void aMissingDiskIsAdded() throws IOException {
+    node.succeed("fail", "m", disks.get(1));
+    node.succeed("remove", "m", disks.get(1));
+    node.applyRemedy(ProblemCode.ARRAY_DEGRADED, "1 of 2 copies");
+    node.awaitHealthy();
+  }
+
+  @Test
+  void aReplacementIsResumedAndCleanedUpWithoutAnAlarm() throws IOException {
+    node.succeed("sync", "m", "--pause");
+    node.succeed("replace", "m", disks.get(1), "--with", node.emptyDisk());
+    node.awaitProblem(ProblemCode.SYNC_RUNNING, "is being replaced");
+    assertThat(node.health().status()).isEqualTo("ok");
+    node.applyRemedy(ProblemCode.SYNC_PAUSED, "m");
+    assertThat(node.awaitProblem(ProblemCode.DISK_FAILED, "replaced").severity())
+        .isEqualTo(Severity.INFO);
+    node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(1));
+    node.awaitHealthy();
+  }
+
+  @Test
+  void aDeadSpareIsRemoved() throws IOException {
+    try (var spare = new UnreliableDisk(rig.file("spare", NodeRig.DISK_BYTES))) {
+      node.succeed("add", "m", spare);
+    }
+    node.awaitProblem(ProblemCode.SPARE_UNAVAILABLE, "spare.sock");
+    node.succeed("status", "--test"); // The array is not degraded.
+    node.applyRemedy(ProblemCode.SPARE_UNAVAILABLE, "spare.sock");
+    node.awaitHealthy();
+  }
+
+  @Tag("slow")
+  @Test
+  void aDiskServerReportsItsFreeSpaceAndItsCertificate() throws Exception {
+    var certificates = new Certificates(directory.resolve("tls"), "localhost");
+    certificates.signExpired("old", "DNS:localhost");
+    Path sparse = rig.file("sparse", directory.toFile().getTotalSpace() / 4096 * 4096 + (1 << 30));
+    Path socket = directory.resolve("served.sock");
+    NbdServerConfig nbd =
+        NbdServerConfig.on(new Endpoint.Unix(socket))
+            .withTls(
+                NbdTls.of(
+                    NbdTls.Mode.ALLOW,
+                    certificates.file("old-cert.pem"),
+                    certificates.file("old-key.pem")));
+    try (var _ =
+        DiskServer.start(
+            new DiskServer.Config(
+                sparse, "d", directory.resolve("fences"), false, false, nbd, Optional.empty()),
+            Env.system())) {
+      String url = "nbd+unix:///d?socket=" + socket;
+      node.succeed("add", "m", url);
+      node.awaitProblem(ProblemCode.MEMBER_SPACE_LOW, "sparse members");
+      node.awaitProblem(ProblemCode.CERTIFICATE_EXPIRING, "old-cert.pem");
+      node.succeed("remove", "m", url);
+      node.awaitHealthy();
+    }
+  }
+}

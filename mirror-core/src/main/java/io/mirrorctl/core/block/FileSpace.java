@@ -1,0 +1,32 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Optional;
+
+/**
+ * How much a sparse file can still grow, and how much room its file system has.
+ *
+ * @param fileSystem identifies the file system among those of all hosts, until its host reboots
+ * @param unallocatedBytes the size of the file's holes
+ * @param freeBytes the space that is available to unprivileged users
+ */
+public record FileSpace(long fileSystem, long unallocatedBytes, long freeBytes) {
+  private static final Path BOOT_ID = Path.of("/proc/sys/kernel/random/boot_id");
+
+  /**
+   * Returns empty if the path no longer leads to the opened file, or its file system reports no
+   * size.
+   */
+  static Optional<FileSpace> of(Path path, FileStatus opened) throws IOException {
+    long host = Files.isReadable(BOOT_ID) ? Files.readString(BOOT_ID).hashCode() : 0;
+    return FileStatus.find(path)
+        .filter(now -> now.isSameFile(opened) && path.toFile().getTotalSpace() > 0)
+        .map(now ->
+            new FileSpace(
+                (host << 32) ^ now.fileSystem(),
+                Math.max(0, now.sizeBytes() - now.allocatedBytes()),
+                path.toFile().getUsableSpace()));
+  }
+}

@@ -1,0 +1,38 @@
+package io.mirrorctl.node.daemon;
+
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import java.util.Comparator;
+import java.util.List;
+
+/**
+ * The problems of a node and of the other nodes of its cluster.
+ *
+ * @param node the node that was queried
+ * @param problems the current problems, the most severe first
+ * @param stale a sentence for each reason why the list may be outdated or incomplete
+ */
+@JsonIgnoreProperties(ignoreUnknown = true)
+public record Health(String node, List<Problem> problems, List<String> stale) {
+  /** Sorts the problems by severity, and otherwise keeps their order. */
+  public Health {
+    problems =
+        problems.stream().sorted(Comparator.comparing(Problem::severity).reversed()).toList();
+    stale = List.copyOf(stale);
+  }
+
+  /** Returns the highest severity, which is {@link Severity#INFO} if nothing needs attention. */
+  public Severity severity() {
+    return problems.isEmpty() ? Severity.INFO : problems.getFirst().severity();
+  }
+
+  /** Returns {@code ok}, {@code warning} or {@code critical}. */
+  public String status() {
+    return severity() == Severity.INFO ? "ok" : severity().toString();
+  }
+
+  /** Returns the problems that the queried node observes itself. */
+  public Health local() {
+    return new Health(
+        node, problems.stream().filter(problem -> problem.nodes().contains(node)).toList(), stale);
+  }
+}

@@ -1,0 +1,291 @@
+package io.mirrorctl.node.daemon;
+
+import java.util.Arrays;
+import java.util.Locale;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The kinds of {@link Problem}, in display order. Scripts and alerts rely on the names, so never
+ * change one.
+ */
+public enum ProblemCode {
+  NODE_HALTED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      EventKind.HALTED,
+      "The node has lost its cluster membership and cannot serve shared arrays.",
+      "Restore its connection to ZooKeeper. The node then rejoins automatically."),
+  LEASE_EXPIRED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "ZooKeeper has not renewed the node's lease, so I/O to shared arrays is paused.",
+      "Make sure that a majority of the ZooKeeper servers is running and reachable."),
+  ARRAY_FAILED(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      EventKind.ARRAY_FAILED,
+      "No member has a complete copy of the data.",
+      "Reconnect a disk that has a complete copy, and assemble the array again."),
+  ARRAY_OVERRULED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      EventKind.OVERRULED,
+      "The disks were overwritten or claimed by another owner, so every request fails.",
+      "Find out what else uses the disks. Stop the array, restore the disks, and assemble it again."),
+  ARRAY_WAITING(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "A configured array has not started.",
+      "Make its disks available. The node retries automatically."),
+  PATH_LOST(
+      Severity.CRITICAL,
+      Scope.NODE,
+      EventKind.PATH_LOST,
+      "The node has stopped serving an array because it cannot reach the disks.",
+      "Restore the connection to the disks, or use another node. The node resumes automatically."),
+  OUT_OF_SPACE(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "The storage under every member is full, so writes fail or wait.",
+      "Free space in the file systems that hold the members. Writes then resume automatically."),
+  IO_STALLED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "A client request has been waiting for at least 5 seconds.",
+      "Resolve the cause. `mirrorctl why` shows what each request is waiting for."),
+  IO_ERRORS(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "Client requests have failed.",
+      "Resolve the cause, and remount file systems that received errors. The problem ends when requests succeed again and none has failed for 10 seconds."),
+  LAST_COPY_UNRESPONSIVE(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "An in-sync disk does not respond, and no other in-sync disk does.",
+      "Restore this disk, its server or the connection. Do not replace it, because it holds the current data."),
+  DATA_DAMAGED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "Some blocks match their checksum on no disk.",
+      "`check` lists the sectors. Restore the affected files from a backup, or accept the current contents with `repair`."),
+  MEMBER_AT_RISK(
+      Severity.CRITICAL,
+      Scope.NODE,
+      EventKind.MEMBER_AT_RISK,
+      "A member works but would not survive a restart, for example because its file was deleted.",
+      "Do not stop anything. Restore the path, or copy the data with `replace`."),
+  TAKEOVER_PENDING(
+      Severity.CRITICAL,
+      Scope.CLUSTER,
+      null,
+      "A node has stopped responding, and its clients wait until the other nodes have taken over.",
+      "The takeover is automatic. Check the node's host and its network."),
+  TAKEOVER_BLOCKED(
+      Severity.CRITICAL,
+      Scope.CLUSTER,
+      EventKind.TAKEOVER_WAITING,
+      "A dead node has not been fenced, so its work cannot be taken over.",
+      "Fix the fence command, or power the node off and run `mirrorctl eject NODE --fenced`."),
+  TARGET_UNSERVED(
+      Severity.CRITICAL,
+      Scope.CLUSTER,
+      null,
+      "No node serves an iSCSI target.",
+      "Start a node that has an iSCSI portal."),
+  LUN_UNAVAILABLE(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "A LUN is not served. This is a warning if its array is merely not assembled.",
+      "Assemble the array or unmap the LUN."),
+  ATTACHMENT_STALLED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "An attached device of this host is not being served. Only `status` and `why` report this, when root runs them on that host.",
+      "Make sure that a node serves the array and is reachable from this host."),
+  ARRAY_DEGRADED(
+      Severity.WARNING,
+      Scope.ARRAY,
+      EventKind.ARRAY_DEGRADED,
+      "The array has fewer copies than it should.",
+      "Restore the missing disk, or add a new one with `add`."),
+  DISK_UNRESPONSIVE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A disk is disconnected or has not responded for 5 seconds, but another copy is available.",
+      "Restore the disk, or continue without it with `fail`."),
+  DISK_FAILED(
+      Severity.WARNING,
+      Scope.ARRAY,
+      EventKind.MEMBER_FAILED,
+      "A faulty disk is still listed, although the array has all its copies.",
+      "Remove it with `remove`."),
+  DISK_ERRORS(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A disk has bad blocks, or has returned read errors or corrupt data in the last hour.",
+      "If the errors continue, replace the disk with `replace`."),
+  SPARE_UNAVAILABLE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A spare is unreachable and could not replace a failed disk.",
+      "Restore it, or remove it with `remove`."),
+  SYNC_PAUSED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A rebuild, resync or check is paused.",
+      "Resume it with `mirrorctl sync NAME --resume`."),
+  NODE_DOWN(
+      Severity.WARNING,
+      Scope.CLUSTER,
+      EventKind.NODE_DOWN,
+      "A node has died and has not rejoined.",
+      "Start it, or remove it with `eject`."),
+  ZOOKEEPER_UNREACHABLE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "ZooKeeper does not respond. Shared arrays keep running until the lease expires.",
+      "Make sure that a majority of the ZooKeeper servers is running and reachable."),
+  ZOOKEEPER_SERVER_DOWN(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "One of several ZooKeeper servers does not accept connections.",
+      "Start the server. Shared arrays stop if no majority of the servers is left."),
+  ISCSI_PATH_DOWN(
+      Severity.WARNING,
+      Scope.CLUSTER,
+      null,
+      "One of the nodes that serve iSCSI targets together is down.",
+      "Start the node, or remove its path with `ha forget`."),
+  ISCSI_PATH_HIDDEN(
+      Severity.WARNING,
+      Scope.CLUSTER,
+      EventKind.ONE_PATH,
+      "A node listens on all addresses, so other nodes cannot advertise its path.",
+      "Restart the node with a specific address in `--iscsi`."),
+  INTERLINK_DOWN(
+      Severity.WARNING,
+      Scope.NODE,
+      EventKind.INTERLINK_DOWN,
+      "The interlink to another node is down.",
+      "Check the network and the interlink certificates of both nodes."),
+  MEMBER_SPACE_LOW(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A file system cannot hold its sparse members once they are fully written.",
+      "Free space in the file system, or enlarge it."),
+  STATE_SPACE_LOW(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "The state directory of a node or disk server has less than 64 MiB of free space.",
+      "Free space in the file system, or enlarge it."),
+  CERTIFICATE_EXPIRING(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A TLS certificate has expired or expires within 30 days.",
+      "Replace the file with a renewed certificate. New connections fail once it has expired."),
+  ATTACHMENT_OUTDATED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "An attachment still runs the previous version, because the installed one did not start.",
+      "Repair the installation, and reload the attachment."),
+  CHECK_FAILED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A health check has failed or has been blocked for 30 seconds, so problems may be missing.",
+      "Check the node's log, and look for a file system that hangs."),
+  SYNC_RUNNING(
+      Severity.INFO,
+      Scope.ARRAY,
+      null,
+      "A resync or the replacement of a disk is in progress.",
+      "No action is needed.");
+
+  /**
+   * The nodes that can observe a problem. A node trusts its own observation over the reports of
+   * others.
+   */
+  public enum Scope {
+    /** Only the affected node observes the problem. */
+    NODE,
+    /** Every node that runs the array observes the problem. */
+    ARRAY,
+    /** Every node of the cluster observes the problem. */
+    CLUSTER
+  }
+
+  private final Severity severity;
+  private final Scope scope;
+  private final @Nullable EventKind event;
+  private final String meaning;
+  private final String remedy;
+
+  ProblemCode(
+      Severity severity, Scope scope, @Nullable EventKind event, String meaning, String remedy) {
+    this.severity = severity;
+    this.scope = scope;
+    this.event = event;
+    this.meaning = meaning;
+    this.remedy = remedy;
+  }
+
+  /** Returns the code of a problem, or empty if a later release has introduced it. */
+  public static Optional<ProblemCode> of(Problem problem) {
+    return Arrays.stream(values()).filter(code -> code.matches(problem)).findFirst();
+  }
+
+  /** Returns whether the problem has this code. */
+  public boolean matches(Problem problem) {
+    return toString().equals(problem.code());
+  }
+
+  /** Returns the highest severity that such a problem can have. */
+  public Severity severity() {
+    return severity;
+  }
+
+  /** Returns which nodes observe such a problem. */
+  public Scope scope() {
+    return scope;
+  }
+
+  /** Returns the dedicated event that reports this condition, if there is one. */
+  public Optional<EventKind> event() {
+    return Optional.ofNullable(event);
+  }
+
+  /** Returns the meaning, in Markdown. */
+  public String meaning() {
+    return meaning;
+  }
+
+  /** Returns the general remedy, in Markdown. */
+  public String remedy() {
+    return remedy;
+  }
+
+  @Override
+  public String toString() {
+    return name().toLowerCase(Locale.ROOT).replace('_', '-');
+  }
+}

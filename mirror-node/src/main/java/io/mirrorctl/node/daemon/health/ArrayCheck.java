@@ -1,0 +1,135 @@
+package io.mirrorctl.node.daemon.health;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+
+/**
+ * Finds the problems of one running array: its redundancy, and the errors and stalls that its
+ * clients experience.
+ *
+ * <p>Threading: one thread at a time calls {@link #find}, which never blocks.
+ */
+final class ArrayCheck {
+  /** A request that has waited this long counts as stalled. */
+  static final long STALL_MILLIS = 5_000;
+
+  private final NodeArray array;
+  private final String name;
+  private final MemberCheck members;
+  private volatile Optional<String> overruled = Optional.empty();
+
+  ArrayCheck(NodeArray array, MemberCheck members) {
+    this.array = array;
+    this.name = array.name();
+    this.members = members;
+  }
+
+  void onEvent(ArrayEvent event) {
+    if (event instanceof ArrayEvent.Overruled(String reason)) {
+      overruled = Optional.of(reason);
+    } else if (event instanceof ArrayEvent.SyncFinished finished
+        && finished.action().equals("repair")) {
+      array.clients().failures().forgetReads();
+    }
+  }
+
+  MemberCheck members() {
+    return members;
+  }
+
+  /**
+   * @param clusterDelay why the cluster may be delaying I/O to shared arrays
+   */
+  void find(Optional<String> clusterDelay, Consumer<Finding> out) {
+    if (overruled.isPresent()) {
+      out.accept(
+          finding(
+              ProblemCode.ARRAY_OVERRULED,
+              "Every request to %s fails: %s".formatted(name, overruled.get())));
+      return;
+    }
+    if (array.isOver()) {
+      out.accept(
+          finding(
+              ProblemCode.PATH_LOST,
+              name + " is out of service, and the node is waiting for its disks to close"));
+      return;
+    }
+    ArrayStatus status = array.status();
+    RedundancyCheck.find(array, status, out);
+    members.find(status, out);
+    array
+        .clients()
+        .failures()
+        .unresolved()
+        .ifPresent(cause ->
+            out.accept(
+                finding(
+                    ProblemCode.IO_ERRORS,
+                    "Clients of %s have received I/O errors: %s".formatted(name, cause))));
+    if (array.mirror().isOutOfSpace()) {
+      out.accept(
+          finding(
+              ProblemCode.OUT_OF_SPACE,
+              "%s cannot be written, because the storage under every member is full"
+                  .formatted(name)));
+    }
+    long waited = array.clients().underWay().oldestMillis();
+    if (waited >= STALL_MILLIS) {
+      out.accept(
+          finding(
+                  ProblemCode.IO_STALLED,
+                  "Requests to %s are stalled%s"
+                      .formatted(
+                          name,
+                          stallCause(status, clusterDelay).map(" because "::concat).orElse("")))
+              .age(waited));
+    }
+    ArrayReports.sync(status, array.sync())
+        .filter(sync -> sync.paused() && !ArrayReports.makesChecksums(sync))
+        .ifPresent(sync ->
+            out.accept(
+                finding(
+                        ProblemCode.SYNC_PAUSED,
+                        "The %s of %s is paused".formatted(sync.action(), name))
+                    .planned(true)
+                    .advice("To resume it, run:")
+                    .command("mirrorctl sync %s --resume", name)));
+  }
+
+  private Optional<String> stallCause(ArrayStatus status, Optional<String> clusterDelay) {
+    String causes =
+        Stream.concat(
+                members.slowDisks(status).map("disk %s does not respond"::formatted),
+                clusterDelay.filter(_ -> array.shared().isPresent()).stream())
+            .collect(joining(" and "));
+    return causes.isEmpty()
+        ? array.mirror().waits().stream().findFirst().map(ArrayCheck::describe)
+        : Optional.of(causes);
+  }
+
+  private static String describe(ArrayWait wait) {
+    return switch (wait) {
+      case ArrayWait.Held _ -> "a change of its members is in progress";
+      case ArrayWait.Suspended _ -> "another node is syncing the same range";
+      case ArrayWait.Unrecorded failure ->
+          "the failure of %s has not been recorded yet"
+              .formatted(String.join(", ", failure.disks()));
+      case ArrayWait.OtherDisk other -> "a different disk responds at " + other.disk();
+      case ArrayWait.PagesUnderWay _ -> "the bitmap is being written";
+    };
+  }
+
+  private Finding finding(ProblemCode code, String message) {
+    return new Finding(code, name, name, message);
+  }
+}

@@ -1,0 +1,101 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.PathMonitor;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
+
+/**
+ * Computes and logs the problems of a disk server.
+ *
+ * <p>Threading: any thread. No method waits for the disk.
+ */
+public final class DiskServerHealth implements AutoCloseable {
+  private final String name;
+  private final Env env;
+  private final PathMonitor path;
+  private final Probe<HostResources> resources;
+  private final ProblemTracker tracker;
+  private final List<Future<?>> timers;
+
+  /** Starts to monitor the disk, the directory of the state file and the server's certificates. */
+  public DiskServerHealth(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
+    this.name = disk.name();
+    this.env = env;
+    this.path = new PathMonitor(disk);
+    List<Path> directories = Stream.ofNullable(stateFile.toAbsolutePath().getParent()).toList();
+    List<Path> certificates =
+        Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
+    this.resources =
+        new Probe<>(
+            "free space and certificates",
+            HostResources.UNKNOWN,
+            HostResources.INTERVAL,
+            () -> HostResources.measure(Optional.of(disk), directories, certificates),
+            env);
+    this.tracker = new ProblemTracker(name, _ -> {}, env);
+    var cycle =
+        new Probe<Boolean>("the health of the disk server", true, Duration.ZERO, this::cycle, env);
+    this.timers =
+        List.of(
+            env.repeat("check the path of the disk", PathMonitor.INTERVAL, path::poll),
+            env.repeat(
+                "check the health of the disk server", PathMonitor.INTERVAL, cycle::refresh));
+  }
+
+  private boolean cycle() {
+    resources.refresh();
+    var _ = current();
+    tracker.announce();
+    return true;
+  }
+
+  /** Returns the current problems. */
+  public Health current() {
+    return new Health(name, tracker.update(this::find), List.of());
+  }
+
+  private List<Finding> find() {
+    List<Finding> found = new ArrayList<>();
+    path.fault()
+        .ifPresent(fault ->
+            found.add(
+                new Finding(
+                        ProblemCode.MEMBER_AT_RISK,
+                        "",
+                        name,
+                        "The disk would not survive a restart: " + fault)
+                    .advice(
+                        "Keep this server running. On a node, mirrorctl status shows how to save the data.")));
+    resources.overdue().ifPresent(found::add);
+    ResourceCheck.find(
+        List.of(new ResourceCheck.Source("", name, "this disk server", resources.latest())),
+        env.wallClock().instant(),
+        found::add);
+    return found;
+  }
+
+  /** Returns why the disk would not survive a restart, or empty if no reason is known. */
+  public Optional<String> pathFault() {
+    return path.fault();
+  }
+
+  /** Returns the report that this server sends to nodes. */
+  public String hostReport() {
+    return resources.latest().encode();
+  }
+
+  @Override
+  public void close() {
+    timers.forEach(timer -> timer.cancel(false));
+  }
+}

@@ -1,0 +1,95 @@
+package io.mirrorctl.node.daemon.health;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A condition that a check observes right now. {@link ProblemTracker} adds its history, which makes
+ * it a problem. Only the check that creates a finding modifies it.
+ */
+final class Finding {
+  /** The identity of a problem over time. */
+  record Key(ProblemCode code, String array, String subject) {}
+
+  private final Key key;
+  private final String message;
+  private Severity severity;
+  private String advice;
+  private Optional<String> command = Optional.empty();
+  private boolean planned;
+  private long ageMillis;
+
+  Finding(ProblemCode code, String array, String subject, String message) {
+    this.key = new Key(code, array, subject);
+    this.message = message.endsWith(".") ? message : message + ".";
+    this.severity = code.severity();
+    this.advice = code.remedy().replace("`", "");
+  }
+
+  /** Replaces the general remedy of the code. */
+  @CanIgnoreReturnValue
+  Finding advice(String text) {
+    advice = text;
+    return this;
+  }
+
+  /** Sets the command that follows the advice. Each argument is quoted for the shell. */
+  @CanIgnoreReturnValue
+  Finding command(String template, String... arguments) {
+    command =
+        Optional.of(template.formatted(Arrays.stream(arguments).map(ShellWord::of).toArray()));
+    return this;
+  }
+
+  @CanIgnoreReturnValue
+  Finding severity(Severity value) {
+    severity = value;
+    return this;
+  }
+
+  /** Marks the finding as a result of planned work, which raises no alarm during a grace period. */
+  @CanIgnoreReturnValue
+  Finding planned(boolean value) {
+    planned = value;
+    return this;
+  }
+
+  /** Records how long the condition is known to have existed. */
+  @CanIgnoreReturnValue
+  Finding age(long millis) {
+    ageMillis = Math.max(0, millis);
+    return this;
+  }
+
+  Key key() {
+    return key;
+  }
+
+  boolean isPlanned() {
+    return planned;
+  }
+
+  long ageMillis() {
+    return ageMillis;
+  }
+
+  Problem toProblem(String node, Instant since, boolean inGracePeriod) {
+    return new Problem(
+        key.code().toString(),
+        inGracePeriod ? Severity.INFO : severity,
+        key.array(),
+        key.subject(),
+        List.of(node),
+        since,
+        message,
+        advice,
+        command);
+  }
+}

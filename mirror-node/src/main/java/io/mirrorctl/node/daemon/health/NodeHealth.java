@@ -1,0 +1,250 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.arrays.AbsentArray;
+import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.targets.KnownTargets;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
+
+/**
+ * Computes the list of problems that every view of a node displays.
+ *
+ * <p>The state of arrays is read from memory for each query, so the effect of a command is visible
+ * immediately. Everything that needs a disk, a file system or ZooKeeper comes from a {@link Probe}.
+ *
+ * <p>Threading: any thread.
+ */
+public final class NodeHealth implements AutoCloseable {
+  /** Planned work, such as a reboot, raises an alarm only if it lasts longer than this. */
+  public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
+
+  private static final Duration INTERVAL = Duration.ofSeconds(1);
+
+  /** A query waits this long for state that is in memory but belongs to another thread. */
+  private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
+
+  private final String name;
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final Env env;
+  private final ProblemTracker tracker;
+  private final Map<NodeArray, ArrayCheck> checks = new ConcurrentHashMap<>();
+  private final Probe<Optional<ClusterLook>> cluster;
+  private final Probe<IscsiCheck> targets;
+  private final Probe<HostResources> resources;
+  private final Probe<List<Finding>> ensemble;
+  private final Probe<HealthExchange.Others> others;
+  private volatile Future<?> timer = CompletableFuture.completedFuture(null);
+
+  /** Creates the health model. This must happen before the node assembles an array. */
+  public NodeHealth(
+      NodeConfig config,
+      Optional<ClusterMembership> membership,
+      NodeArrays arrays,
+      Scans scans,
+      NodeIscsi iscsi,
+      EventFeed events,
+      Env env) {
+    this.name = config.name();
+    this.arrays = arrays;
+    this.scans = scans;
+    this.env = env;
+    this.tracker = new ProblemTracker(name, events::tell, env);
+    this.cluster =
+        new Probe<>(
+            "the cluster membership",
+            Optional.empty(),
+            Duration.ZERO,
+            () -> membership.isPresent() ? Optional.of(membership.get().look()) : Optional.empty(),
+            env);
+    this.targets =
+        new Probe<>(
+            "the iSCSI targets", IscsiCheck.NONE, Duration.ZERO, () -> IscsiCheck.of(iscsi), env);
+    this.resources =
+        new Probe<>(
+            "free space and certificates",
+            HostResources.UNKNOWN,
+            HostResources.INTERVAL,
+            () -> HostResources.measure(config),
+            env);
+    Optional<EnsembleCheck> servers =
+        config
+            .cluster()
+            .flatMap(ClusterConfig::servers)
+            .map(options -> new EnsembleCheck(options, env));
+    this.ensemble =
+        new Probe<>(
+            "the ZooKeeper servers",
+            List.of(),
+            HostResources.INTERVAL,
+            () -> servers.map(EnsembleCheck::find).orElse(List.of()),
+            env);
+    Optional<HealthExchange> exchange = membership.map(HealthExchange::new);
+    this.others =
+        new Probe<>(
+            "the other nodes",
+            HealthExchange.Others.NONE,
+            Duration.ZERO,
+            () ->
+                exchange.isPresent()
+                    ? exchange.get().exchange(ownReport())
+                    : HealthExchange.Others.NONE,
+            env);
+    arrays.beforeUse(array -> array.mirror().listen(checkOf(array)::onEvent));
+  }
+
+  /** Starts to log problems and to share them with the other nodes. */
+  public void start() {
+    var cycle = new Probe<Boolean>("the health of the node", true, Duration.ZERO, this::cycle, env);
+    cycle.refresh();
+    timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
+  }
+
+  private boolean cycle() {
+    Stream.of(resources, ensemble, others).forEach(Probe::refresh);
+    var _ = current();
+    tracker.announce();
+    return true;
+  }
+
+  /** Returns the problems of the whole cluster, without waiting for a disk or for ZooKeeper. */
+  public Health current() {
+    try {
+      for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh())) {
+        boolean _ = Await.ends(snapshot, SNAPSHOT_TIMEOUT);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+    HealthExchange.Others known = others.latest();
+    return new Health(
+        name,
+        known.mergeWith(ownReport()),
+        clusterCheck().map(check -> check.staleness(known.reports().keySet())).orElse(List.of()));
+  }
+
+  /** Returns the nodes that are not members of the cluster, as far as is known. */
+  public List<AwayNode> awayNodes() {
+    return others.latest().away();
+  }
+
+  /** Returns the latest snapshot of this node's cluster membership. */
+  public Optional<ClusterLook> cluster() {
+    return cluster.latest();
+  }
+
+  /** Returns the latest snapshot of the paths to the targets that several nodes serve. */
+  public List<KnownTargets.HeadPath> iscsiPaths() {
+    return targets.latest().paths();
+  }
+
+  /**
+   * Returns the state of an array that is still listed as running although it serves no clients.
+   * Such an array is normally withdrawn within moments, but a disk that hangs delays that.
+   */
+  public Optional<String> outage(NodeArray array, Health health) {
+    Instant settled = env.wallClock().instant().minusMillis(ArrayCheck.STALL_MILLIS);
+    for (Problem problem : health.local().problems()) {
+      boolean affected = problem.array().equals(array.name());
+      boolean lasting = problem.since().isBefore(settled);
+      if (affected && ProblemCode.ARRAY_OVERRULED.matches(problem)) {
+        return Optional.of("failed");
+      } else if (lasting
+          && array.shared().isPresent()
+          && ProblemCode.NODE_HALTED.matches(problem)) {
+        return Optional.of(AbsentArray.Cause.HALTED.state());
+      } else if (lasting && affected && ProblemCode.PATH_LOST.matches(problem)) {
+        return Optional.of(AbsentArray.Cause.PATH_LOST.state());
+      }
+    }
+    return Optional.empty();
+  }
+
+  private HealthExchange.NodeReport ownReport() {
+    return new HealthExchange.NodeReport(sharedArrays(), tracker.update(this::find));
+  }
+
+  private List<String> sharedArrays() {
+    return arrays.all().stream()
+        .filter(array -> array.shared().isPresent())
+        .map(NodeArray::name)
+        .toList();
+  }
+
+  private Optional<ClusterCheck> clusterCheck() {
+    boolean shares =
+        !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(AwayArray::shared);
+    return cluster.latest().map(look -> new ClusterCheck(name, look, awayNodes(), shares));
+  }
+
+  private ArrayCheck checkOf(NodeArray array) {
+    return checks.computeIfAbsent(
+        array, _ -> new ArrayCheck(array, new MemberCheck(array, arrays::disk, env)));
+  }
+
+  private List<Finding> find() {
+    List<Finding> found = new ArrayList<>(ensemble.latest());
+    Optional<ClusterCheck> membership = clusterCheck();
+    membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
+    boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
+    List<ResourceCheck.Source> hosts = new ArrayList<>();
+    hosts.add(new ResourceCheck.Source("", name, "node " + name, resources.latest()));
+    checks.keySet().removeIf(NodeArray::isOver);
+    for (NodeArray array : arrays.all()) {
+      if (!halted || array.shared().isEmpty()) {
+        ArrayCheck check = checkOf(array);
+        check.find(membership.flatMap(ClusterCheck::delay), found::add);
+        check.members().resources().forEach(hosts::add);
+      }
+    }
+    scans.absent().stream()
+        .filter(array -> !halted || array.cause() != AbsentArray.Cause.HALTED)
+        .map(this::absent)
+        .forEach(found::add);
+    if (!halted) {
+      targets.latest().find(name, awayNodes(), found::add);
+    }
+    ResourceCheck.find(hosts, env.wallClock().instant(), found::add);
+    Stream.of(cluster, targets, resources).forEach(probe -> probe.overdue().ifPresent(found::add));
+    return found;
+  }
+
+  private Finding absent(AbsentArray array) {
+    return new Finding(
+            array.cause() == AbsentArray.Cause.PATH_LOST
+                ? ProblemCode.PATH_LOST
+                : ProblemCode.ARRAY_WAITING,
+            array.array(),
+            array.array(),
+            "%s is not running on node %s: %s".formatted(array.array(), name, array.reason()))
+        .age(array.millis().orElse(0));
+  }
+
+  @Override
+  public void close() {
+    timer.cancel(false);
+  }
+}

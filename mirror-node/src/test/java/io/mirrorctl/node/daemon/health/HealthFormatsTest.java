@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.health;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.io.IOException;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Pins the reports that nodes and disk servers exchange, and what a node concludes from them. */
+class HealthFormatsTest {
+  private static List<ProblemCode> check(String... reports) throws IOException {
+    List<ResourceCheck.Source> sources = new ArrayList<>();
+    for (String report : reports) {
+      sources.add(
+          new ResourceCheck.Source(
+              "vol", "disk", "its server", HostResources.decode(report.replace('\'', '"'))));
+    }
+    List<ProblemCode> codes = new ArrayList<>();
+    ResourceCheck.find(sources, Instant.EPOCH, finding -> codes.add(finding.key().code()));
+    return codes;
+  }
+
+  @Test
+  void sparseMembersCompeteOnlyWithinOneFileSystem() throws IOException {
+    String member = "{'member':{'fileSystem':7,'unallocatedBytes':60,'freeBytes':100},'later':1}";
+    assertThat(check(member, member.replace('7', '8'), "")).isEmpty();
+    assertThat(check(member, member)).containsOnly(ProblemCode.MEMBER_SPACE_LOW);
+  }
+
+  @Test
+  void theStateDirectoryAndCertificatesWarnBeforehand() throws IOException {
+    assertThat(
+            check(
+                "{'state':{'path':'/v','freeBytes':67108864},'certificate':{'file':'/c','notAfterMillis':2592000000}}"))
+        .isEmpty();
+    assertThat(
+            check(
+                "{'state':{'path':'/v','freeBytes':67108863},'certificate':{'file':'/c','notAfterMillis':2591999999}}"))
+        .containsExactly(ProblemCode.STATE_SPACE_LOW, ProblemCode.CERTIFICATE_EXPIRING);
+  }
+
+  private static HealthExchange.NodeReport report(String node, String shared, String code) {
+    return HealthExchange.NodeReport.decode(
+            Bytes.utf8(
+                """
+                {"shared":["%s"],"later":1,"problems":[{"code":"%s","severity":"warning","array":"vol","subject":"vol",
+                 "nodes":["%s"],"since":"2026-01-01T00:00:00Z","message":"m","advice":"a","command":null,"later":1}]}
+                """
+                    .formatted(shared, code, node)))
+        .orElseThrow();
+  }
+
+  private static List<String> reporters(String shared, String code) {
+    return new HealthExchange.Others(Map.of(2L, report("n2", shared, code)), List.of())
+        .mergeWith(report("n1", shared, code)).stream()
+            .map(problem -> String.join("+", problem.nodes()))
+            .toList();
+  }
+
+  @Test
+  void aProblemIsListedOnceUnlessTheArraysMerelyShareAName() {
+    assertThat(reporters("vol", "code-of-a-later-release")).containsExactly("n1+n2");
+    assertThat(reporters("vol", "array-degraded")).containsExactly("n1");
+    assertThat(reporters("other", "array-degraded")).containsExactly("n1", "n2");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", "null", "{}", "{\"shared\":[],\"problems\":[{}]}"})
+  void anUnreadableEntryIsIgnored(String text) {
+    assertThat(HealthExchange.NodeReport.decode(Bytes.utf8(text))).isEmpty();
+  }
+}
