@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.attach.worker.Worker;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.node.daemon.process.OwnJava;
 import java.io.IOException;
@@ -311,6 +312,13 @@ class LauncherIT {
     Tool attach = mirrorctl("attach", "vol", "--foreground", "--wait");
 
     assertThat(attach.environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g").run().out())
+        .contains(String.join(" ", OwnJava.LITTLE) + " -Xmx1g");
+    assertThat(
+            mirrorctl(Worker.COMMAND, "ctl")
+                .environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g")
+                .run()
+                .out())
+        .contains(Worker.JAVA_OPTIONS)
         .contains(String.join(" ", OwnJava.LITTLE) + " -Xmx1g")
         .doesNotContain("TieredStopAtLevel");
   }

@@ -1,9 +1,11 @@
 package io.mirrorctl.cli;
 
 import io.mirrorctl.cli.attach.IoFlusher;
+import io.mirrorctl.cli.attach.worker.Worker;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;
+import java.nio.file.Path;
 import java.util.List;
 import picocli.CommandLine;
 
@@ -17,6 +19,9 @@ public final class Main {
     }
     MemoryExit.prepare();
     LogSetup.takeOver();
+    if (args.length == 2 && args[0].equals(Worker.COMMAND)) {
+      Worker.run(Path.of(args[1]));
+    }
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
     // what scripts read is the command's alone; ZooKeeper's server would print there, too
     // made of the stream itself, the writer knows whether that fails

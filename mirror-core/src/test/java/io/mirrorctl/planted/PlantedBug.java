@@ -75,7 +75,7 @@ public record PlantedBug(String name, List<Patch> patches) {
     String module =
         switch (top) {
           case "core", "dlm" -> "mirror-" + top;
-          case "node" -> "mirror-node";
+          case "node", "cli" -> "mirror-" + top;
           default -> "mirror-protocols";
         };
     Path path = Path.of("..", module, "src/main/java/io/mirrorctl", file + ".java");

@@ -34,10 +34,19 @@ import java.util.stream.Stream;
  * @param process the number of the process, and when it was started
  * @param device none once it has been taken away: what was written is not all durable yet
  * @param node by which it is reached; that of last time while there is none
- * @param trouble why its requests wait; empty if they do not
+ * @param trouble the reason for the reported state; empty if all is well
+ * @param reported the state that the process recorded last
+ * @param since when that state began
  */
 record AttachedArray(
-    String name, String process, HostDisk via, Optional<Path> device, String node, String trouble) {
+    String name,
+    String process,
+    HostDisk via,
+    Optional<Path> device,
+    String node,
+    String trouble,
+    AttachmentStatus.State reported,
+    Instant since) {
   /** systemd's RUNTIME_DIRECTORY is ignored: it belongs to whichever service runs the command. */
   private static final Path ALL =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
@@ -104,14 +113,34 @@ record AttachedArray(
                     .filter(path -> !path.isEmpty())
                     .map(Path::of),
                 state.getProperty("node"),
-                state.getProperty("trouble"))
+                state.getProperty("trouble"),
+                reportedState(state),
+                state.containsKey("since")
+                    ? Instant.ofEpochMilli(Long.parseLong(state.getProperty("since")))
+                    : lastChange(name))
             .withoutLostDevice());
+  }
+
+  private static AttachmentStatus.State reportedState(Properties file) {
+    for (AttachmentStatus.State state : AttachmentStatus.State.values()) {
+      if (state.name().equals(file.getProperty("state"))) {
+        return state;
+      }
+    }
+    // Earlier releases record only the reason.
+    String trouble = file.getProperty("trouble");
+    if (trouble.isEmpty()) {
+      return AttachmentStatus.State.SERVING;
+    }
+    return trouble.contains(AttachLock.FOR_GOOD)
+        ? AttachmentStatus.State.FAILED
+        : AttachmentStatus.State.WAITING_FOR_NODE;
   }
 
   /** Drops a device that another program has disconnected; the kernel may have reassigned it. */
   AttachedArray withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
-    return new AttachedArray(name, process, via, owned, node, trouble);
+    return new AttachedArray(name, process, via, owned, node, trouble, reported, since);
   }
 
   void save() throws IOException {
@@ -121,6 +150,8 @@ record AttachedArray(
     state.setProperty("device", device.map(Path::toString).orElse(""));
     state.setProperty("node", node);
     state.setProperty("trouble", trouble);
+    state.setProperty("state", reported.name());
+    state.setProperty("since", Long.toString(since.toEpochMilli()));
     var text = new StringWriter();
     state.store(text, null);
     Path file = directory(name).resolve(FILE);
@@ -160,7 +191,7 @@ record AttachedArray(
     return server().isPresent();
   }
 
-  static Instant lastChange(String name) throws IOException {
+  private static Instant lastChange(String name) throws IOException {
     return Files.getLastModifiedTime(directory(name).resolve(FILE)).toInstant();
   }
 
@@ -168,12 +199,7 @@ record AttachedArray(
     if (!isServed()) {
       return AttachmentStatus.State.DEAD;
     }
-    if (!trouble.isEmpty()) {
-      return trouble.contains(AttachLock.FOR_GOOD)
-          ? AttachmentStatus.State.FAILED
-          : AttachmentStatus.State.WAITING_FOR_NODE;
-    }
-    return device.isEmpty() ? AttachmentStatus.State.DETACHING : AttachmentStatus.State.SERVING;
+    return device.isEmpty() && reported.isServing() ? AttachmentStatus.State.DETACHING : reported;
   }
 
   /** Returns the state as {@code attach --list} prints it. */
@@ -294,6 +320,7 @@ record AttachedArray(
             HostDisk.SOCKET,
             HostDisk.CLIENT_PID,
             WritebackSocket.NAME,
+            WorkerProcess.SOCKET,
             FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
     }
@@ -301,7 +328,7 @@ record AttachedArray(
 
   /** Why the requests of an array wait now; empty if they do not. */
   interface Trouble {
-    Optional<String> now() throws IOException;
+    Optional<AttachmentStatus> now() throws IOException;
   }
 
   /**
@@ -313,20 +340,28 @@ record AttachedArray(
       throws IOException, InterruptedException {
     long until = env.millis() + MOVING.toMillis();
     while (true) {
-      Optional<String> why = trouble.now();
+      Optional<AttachmentStatus> why = trouble.now();
       if (why.isEmpty()) {
         return;
       }
       if (env.millis() > until) {
+        String obstacle = why.get().detail();
+        if (why.get().state() == AttachmentStatus.State.WAITING_FOR_NODE) {
+          obstacle =
+              "its requests wait for a node (%s); start a node, or assemble the array on one (mirrorctl assemble %s DISK...)"
+                  .formatted(obstacle, name);
+        }
         throw new CommandException(
             ExitCode.PROTECTED,
-            ("%s: its requests wait for a node (%s); start a node, or assemble the array on"
-                    + " one (mirrorctl assemble %s DISK...). If you detach it with --force instead,"
-                    + " all data that has not been written is lost")
-                .formatted(name, why.get(), name));
+            "%s: %s. If you detach it with --force, all data that has not been written is lost"
+                .formatted(name, obstacle));
       }
       env.sleep(LOOK_AGAIN);
     }
+  }
+
+  AttachmentStatus status() {
+    return new AttachmentStatus(name, state(), since, trouble);
   }
 
   /** Waits for the end of its process, which waits as long as the device is in use. */
@@ -358,12 +393,14 @@ record AttachedArray(
     if (!force) {
       if (server.isPresent()) {
         awaitNode(
-            name, () -> find(name).map(AttachedArray::trouble).filter(why -> !why.isEmpty()), env);
+            name,
+            () -> find(name).filter(now -> !now.reported.isServing()).map(AttachedArray::status),
+            env);
       }
       unmount(env);
       server.ifPresent(ProcessHandle::destroy);
     } else {
-      server.ifPresent(ProcessHandle::destroyForcibly);
+      server.ifPresent(WorkerProcess::kill);
     }
     if (server.isPresent()) {
       awaitEnd(server.get(), notes);

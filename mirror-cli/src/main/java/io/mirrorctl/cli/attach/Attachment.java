@@ -1,6 +1,12 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.cli.attach.worker.Geometry;
+import io.mirrorctl.cli.attach.worker.KernelFile;
+import io.mirrorctl.cli.attach.worker.NodeSearch;
+import io.mirrorctl.cli.attach.worker.RequestLog;
+import io.mirrorctl.cli.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.ShellWord;
@@ -8,6 +14,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
@@ -19,6 +26,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -30,7 +38,8 @@ import java.util.function.Consumer;
 /**
  * An array as a block device of this host, for as long as this process lives.
  *
- * <p>From the nodes to the device: {@link SteadyDevice} and {@link HostDisk}.
+ * <p>This process creates, mounts and removes the device ({@link HostDisk}). A worker process
+ * serves its requests and can be replaced at any time ({@link Supervisor}).
  *
  * <p>If this process is killed, the device fails, and a file system on it gets I/O errors.
  * Everything that was synced is on the array. The next attachment of the same name unmounts and
@@ -72,14 +81,20 @@ final class Attachment implements Closeable {
 
   private final Request request;
   private final LockFile lock;
-  private final SteadyDevice array;
+
+  /** Reserves the array until the first worker takes over. */
+  private final NbdDevice firstConnection;
+
+  private final Geometry geometry;
+  private final KernelFile requestLog;
+  private final Supervisor supervisor;
   private final Env env;
 
   /** Held while it is made, and while it is taken away. */
   private final ReentrantLock life = new ReentrantLock();
 
   private volatile boolean closed;
-  private Closeable server = () -> {};
+
   private Closeable writebackSocket = () -> {};
   private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> watch = Optional.empty();
@@ -87,7 +102,9 @@ final class Attachment implements Closeable {
   /** To which the kernel did not let the device grow. */
   private long refusedSize;
 
-  private volatile ArrayLink.State state = new ArrayLink.State("", "");
+  private volatile WorkerState.Snapshot state =
+      new WorkerState.Snapshot(AttachmentStatus.State.SERVING, "", "");
+  private volatile Instant stateSince;
   private volatile Optional<Path> device = Optional.empty();
   private volatile boolean ending;
   private volatile boolean detachAnnounced;
@@ -102,7 +119,52 @@ final class Attachment implements Closeable {
     this.request = request;
     this.lock = lock;
     this.env = env;
-    this.array = connect();
+    var self = new AttachLock.Client(identity(), hostName());
+    NodeSearch.Found<NbdDevice> found = connect(self);
+    firstConnection = found.connection();
+    geometry =
+        new Geometry(
+            firstConnection.sizeBytes(),
+            firstConnection.blockSizes().minimum(),
+            firstConnection.features().contains(DeviceFeature.DISCARD_ZEROES));
+    requestLog = RequestLog.create(geometry.bytes());
+    stateSince = env.wallClock().instant();
+    var config =
+        new WorkerConfig(
+            request.nodes(),
+            request.tls(),
+            self,
+            firstConnection.description(),
+            geometry,
+            request.via() == HostDisk.FUSE,
+            requestLog.path());
+    var workerState =
+        new WorkerState(request.array(), request.nodes(), found.node(), this::stateChanged);
+    supervisor =
+        new Supervisor(
+            config,
+            AttachedArray.directory(request.array()),
+            workerState,
+            new SupervisedDevice(),
+            env);
+  }
+
+  private final class SupervisedDevice implements Supervisor.Device {
+    @Override
+    public void resize(long bytes) {
+      grow(bytes);
+    }
+
+    @Override
+    public void closed() {
+      deviceEnded();
+    }
+
+    @Override
+    public List<Path> directories() throws IOException {
+      Optional<Path> disk = device;
+      return disk.isPresent() ? HostDisk.directories(disk.get()) : List.of();
+    }
   }
 
   /**
@@ -119,6 +181,7 @@ final class Attachment implements Closeable {
     Attachment attachment = null;
     boolean done = false;
     surviveShortage();
+    ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
     try {
       Optional<AttachedArray> left = AttachedArray.find(name);
       if (left.isPresent()) { // by a process that was killed
@@ -127,6 +190,7 @@ final class Attachment implements Closeable {
         left.get().deleteFiles();
       }
       attachment = new Attachment(request, lock, env);
+      ReloadSignal.handle(attachment.supervisor::reload);
       attachment.make(begun);
       done = true;
       return attachment;
@@ -173,19 +237,14 @@ final class Attachment implements Closeable {
         ExitCode.FAILED, "%s: this host has it attached already; %s".formatted(name, advice));
   }
 
-  private SteadyDevice connect() throws IOException {
-    var self = new AttachLock.Client(identity(), hostName());
-    var array = new NodeWay.SameArray();
-    List<ArrayLink.Way> ways =
-        request.nodes().stream()
-            .<ArrayLink.Way>map(uri -> new NodeWay(uri, request.tls(), self, array, env))
-            .toList();
+  private NodeSearch.Found<NbdDevice> connect(AttachLock.Client self) throws IOException {
     String told = "";
     while (true) {
       try {
-        return SteadyDevice.connect(request.array(), ways, this::tell, env);
-      } catch (InterruptedIOException e) {
-        throw e;
+        return NodeSearch.attach(request.nodes(), request.tls(), self, env);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while connecting to a node");
       } catch (IOException e) {
         String trouble = Failure.of(e).text();
         if (!request.patient()) {
@@ -251,37 +310,37 @@ final class Attachment implements Closeable {
   private void makeDevice() throws IOException {
     String name = request.array();
     Path directory = AttachedArray.directory(name);
-    HostDisk.Made made = request.via().make(directory, array, this::deviceEnded, env);
-    server = made.server();
-    device = Optional.of(made.device());
+    Path disk =
+        request
+            .via()
+            .make(
+                directory,
+                geometry,
+                kernel -> supervisor.start(kernel, firstConnection::close),
+                env);
+    device = Optional.of(disk);
     listed = true;
     save();
     Files.deleteIfExists(AttachedArray.link(name));
-    Files.createSymbolicLink(AttachedArray.link(name), made.device());
+    Files.createSymbolicLink(AttachedArray.link(name), disk);
     writebackSocket =
         WritebackSocket.listen(
             directory.resolve(WritebackSocket.NAME), this::writeBack, this::watchProgress, env);
     watch =
         Optional.of(
-            env.repeat(
-                "check the device of " + name,
-                POLL_INTERVAL,
-                () -> {
-                  checkDevice(made);
-                  grow();
-                }));
+            env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
   }
 
   /** Detects that another program has disconnected the device, or has put swap space on it. */
-  private void checkDevice(HostDisk.Made made) {
+  private void checkDevice(Path disk) {
     if (!life.tryLock()) {
       return;
     }
     try {
-      if (!made.connected().getAsBoolean()) {
-        deviceEnded("the kernel's connection to this process was closed");
+      if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
+        deviceEnded();
       }
-      List<Path> swap = SwapAreas.on(made.device());
+      List<Path> swap = SwapAreas.on(disk);
       for (Path area : swap) {
         if (!reportedSwap.contains(area)) {
           LOG.log(
@@ -310,7 +369,7 @@ final class Attachment implements Closeable {
     var progress = new WritebackProgress(env.millis());
     return () -> {
       long sectors = device.map(HostDisk::sectorsWritten).orElse(0L);
-      return progress.sample(env.millis(), sectors, state.trouble().isEmpty()) && !blockedByUsers;
+      return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;
     };
   }
 
@@ -357,14 +416,7 @@ final class Attachment implements Closeable {
    * Has the device grow when the array has. It never shrinks: a file system would lose its end
    * without a word, and so it gets errors there.
    */
-  private void grow() {
-    long now;
-    try {
-      now = array.remeasure();
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, () -> request.array() + ": its size is not known: " + e.getMessage());
-      return;
-    }
+  private void grow(long now) {
     if (!life.tryLock()) {
       return; // it is being taken away
     }
@@ -391,13 +443,12 @@ final class Attachment implements Closeable {
    * What is there gives errors from now on, as if this process had been killed; and so it ends.
    * Starting it again makes a new device.
    */
-  private void deviceEnded(String why) {
+  private void deviceEnded() {
     if (device.isPresent() && !ending) {
       LOG.log(
           Level.ERROR,
-          "{0}: {1}, and the device with it; detach it, and attach it again",
-          request.array(),
-          why);
+          "{0}: another program has disconnected the device; detach it, and attach it again",
+          request.array());
       try {
         // The kernel may give the device to another array.
         Files.deleteIfExists(AttachedArray.link(request.array()));
@@ -441,7 +492,10 @@ final class Attachment implements Closeable {
     throw new CommandException(ExitCode.FAILED, request.array() + ": " + why);
   }
 
-  private void tell(ArrayLink.State now) {
+  private void stateChanged(WorkerState.Snapshot now) {
+    if (now.state() != state.state()) {
+      stateSince = env.wallClock().instant();
+    }
     state = now;
     list();
   }
@@ -473,7 +527,9 @@ final class Attachment implements Closeable {
         request.via(),
         device,
         state.node(),
-        state.trouble());
+        state.trouble(),
+        state.state(),
+        stateSince);
   }
 
   /** Says that the device is there, for the user or program that started this process. */
@@ -521,13 +577,20 @@ final class Attachment implements Closeable {
         waitForUsers(() -> attached.disconnect(false, env));
         device = Optional.empty();
         list(); // another array may get the device before this process ends
-        array.flush();
+        if (!supervisor.detach()) {
+          throw new IOException(
+              request.array()
+                  + ": the final flush failed, so the last writes may be lost; check the file system");
+        }
         deleteFiles();
+      } else {
+        boolean _ = supervisor.detach();
       }
     } finally {
       watch.ifPresent(looks -> looks.cancel(false));
-      server.close();
-      array.close();
+      supervisor.close();
+      firstConnection.detach();
+      requestLog.close();
       writebackSocket.close();
       lock.close();
     }

@@ -26,6 +26,10 @@ final class AttachmentProcess {
   private static final String SAID = "mirrorctl: ";
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
+  /** By default, Java starts processes through a helper program that an upgrade may replace. */
+  private static final List<String> SUPERVISOR_OPTIONS =
+      List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");
+
   private AttachmentProcess() {}
 
   /**
@@ -78,14 +82,20 @@ final class AttachmentProcess {
     }
   }
 
-  /** In a session of its own, so that it outlives the terminal. */
-  private static List<String> command(Attachment.Request request) {
+  /** Returns the options of a JVM of an attachment, followed by those that the user has set. */
+  static List<String> javaOptions(List<String> specific) {
     List<String> options = new ArrayList<>(List.of(OwnJava.SERIAL, "-Xlog:disable"));
+    options.addAll(specific);
     options.addAll(OwnJava.LITTLE);
     options.addAll(
         Splitter.on(' ')
             .omitEmptyStrings()
             .splitToList(System.getenv().getOrDefault("MIRRORCTL_JAVA_OPTS", "")));
+    return options;
+  }
+
+  /** In a session of its own, so that it outlives the terminal. */
+  private static List<String> command(Attachment.Request request) {
     List<String> command =
         new ArrayList<>(
             List.of("attach", request.array(), "--foreground", "--via", request.via().name()));
@@ -101,7 +111,7 @@ final class AttachmentProcess {
     add(command, "--disk-tls-cert", request.tls().certificate());
     add(command, "--disk-tls-key", request.tls().key());
     List<String> process = new ArrayList<>(List.of("setsid"));
-    process.addAll(OwnJava.command(options, command));
+    process.addAll(OwnJava.command(javaOptions(SUPERVISOR_OPTIONS), command));
     return process;
   }
 

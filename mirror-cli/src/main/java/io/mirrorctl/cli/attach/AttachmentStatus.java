@@ -10,7 +10,7 @@ import java.util.List;
 /**
  * The state of an array that is attached to this host.
  *
- * @param since when the state or its detail was last recorded
+ * @param since when the state began; for a dead attachment, when its last state began
  * @param detail the reason for the state; empty if there is none
  */
 public record AttachmentStatus(String array, State state, Instant since, String detail) {
@@ -31,7 +31,11 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     /** The device has been removed, and its last writes are being flushed. */
     DETACHING,
     /** Requests fail because the attachment's main process has exited. */
-    DEAD
+    DEAD;
+
+    boolean isServing() {
+      return this == SERVING || this == RELOAD_FAILED;
+    }
   }
 
   /** Lists this host's attachments without touching their devices. Only root can see any. */
@@ -40,10 +44,8 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     try {
       for (String name : AttachedArray.names()) {
         try {
-          Instant since = AttachedArray.lastChange(name);
-          AttachedArray.find(name)
-              .ifPresent(found ->
-                  all.add(new AttachmentStatus(name, found.state(), since, found.trouble())));
+
+          AttachedArray.find(name).ifPresent(found -> all.add(found.status()));
         } catch (NoSuchFileException e) {
           // The array has been detached.
         }

@@ -1,26 +1,20 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.Iterables;
-import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.cli.attach.worker.FuseChannel;
+import io.mirrorctl.cli.attach.worker.Geometry;
+import io.mirrorctl.cli.attach.worker.KernelFile;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.server.NbdExports;
-import io.mirrorctl.nbd.server.NbdServer;
-import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
-import java.util.function.BooleanSupplier;
-import java.util.function.Consumer;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
@@ -31,33 +25,18 @@ enum HostDisk {
   /** The kernel's own client. */
   NBD {
     @Override
-    Made make(Path directory, BlockDevice array, Consumer<String> whenEnded, Env env)
-        throws IOException {
-      Path socket = directory.resolve(SOCKET);
-      Files.deleteIfExists(socket);
-      var exports = new NbdExports();
-      exports.add(array.name(), array, "array " + array.name());
-      var server = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
-      boolean done = false;
-      try {
-        // Without a device argument, the kernel chooses a free device atomically.
-        Path device =
-            connectedDevice(
-                HostProgram.run(
-                    "nbd-client",
-                    "-unix",
-                    socket.toString(),
-                    "-name",
-                    array.name(),
-                    "-block-size",
-                    sectorBytes(array)));
-        Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
-        done = true;
-        return new Made(device, server, () -> server.connections() > 0);
-      } finally {
-        if (!done) {
-          server.close();
+    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
+      List<KernelFile> sockets = KernelFile.socketPair();
+      try (KernelFile kernelEnd = sockets.getFirst()) {
+        server.serve(sockets.getLast());
+        Path device = KernelNbd.connect(kernelEnd, geometry);
+        try {
+          Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
+        } catch (IOException e) {
+          HostProgram.run("nbd-client", "-d", device.toString());
+          throw e;
         }
+        return device;
       }
     }
 
@@ -116,14 +95,13 @@ enum HostDisk {
     private static final String NOWHERE = "/";
 
     @Override
-    Made make(Path directory, BlockDevice array, Consumer<String> whenEnded, Env env)
-        throws IOException {
+    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
       disconnect(directory, Optional.empty(), true, env); // a process killed here leaves it
       boolean done = false;
       try {
         Path file = directory.resolve(FILE);
         Files.writeString(file, "");
-        FuseFile.mount(file, array, () -> whenEnded.accept(file + " was unmounted by force"), env);
+        server.serve(FuseChannel.mount(file));
         learnSize(file);
         String device =
             HostProgram.run(
@@ -132,12 +110,10 @@ enum HostDisk {
                 "--show",
                 "--direct-io=on",
                 "--sector-size",
-                sectorBytes(array),
+                Integer.toString(geometry.sectorBytes()),
                 file.toString());
         done = true;
-        Path loop = Path.of(device);
-        // The server stops when the file is unmounted.
-        return new Made(loop, () -> {}, () -> owns(directory, loop));
+        return Path.of(device);
       } finally {
         if (!done) {
           disconnect(directory, Optional.empty(), true, env);
@@ -219,48 +195,32 @@ enum HostDisk {
 
     @Override
     boolean isPossible() {
-      return Files.exists(FuseFile.KERNEL);
+      return Files.exists(FuseChannel.DEVICE);
     }
 
     @Override
     String needs() {
-      return FuseFile.KERNEL + " and loop devices";
+      return FuseChannel.DEVICE + " and loop devices";
     }
   };
 
-  /** The server's socket, in the attachment's directory. */
+  /** The socket that attachments of earlier releases leave in their directory. */
   static final String SOCKET = "nbd";
 
   /** The file with the process ID that the kernel shows for the attachment's NBD connection. */
   static final String CLIENT_PID = "nbd-client.pid";
 
-  private static final Pattern CONNECTED = Pattern.compile("Connected (/dev/nbd[0-9]+)");
-
   /** The index of the count of written sectors in a block device's {@code stat} file. */
   private static final int SECTORS_WRITTEN = 6;
 
-  /**
-   * A block device of this host.
-   *
-   * @param server to be closed when the device has been taken away
-   * @param connected whether the kernel still sends the device's requests to this process
-   */
-  record Made(Path device, Closeable server, BooleanSupplier connected) {}
+  /** Serves the requests of a new device. */
+  interface Server {
+    /** Takes ownership of the descriptor on which the requests arrive. */
+    void serve(KernelFile requests) throws IOException;
+  }
 
   /** Returns whether a device still belongs to the attachment with this directory. */
   abstract boolean owns(Path directory, Path device);
-
-  /** Returns the device that the output of {@code nbd-client} names. */
-  static Path connectedDevice(String output) throws CommandException {
-    Matcher device = CONNECTED.matcher(output);
-    if (!device.find()) {
-      throw new CommandException(
-          ExitCode.FAILED,
-          "nbd-client did not report a device (%s); install a version with netlink support, or use --via fuse"
-              .formatted(output.replace('\n', ' ')));
-    }
-    return Path.of(device.group(1));
-  }
 
   /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
   static long sectorsWritten(Path device) {
@@ -272,14 +232,8 @@ enum HostDisk {
     }
   }
 
-  /**
-   * Makes the device.
-   *
-   * @param whenEnded called with the reason if the device ends by itself; also while it is taken
-   *     away
-   */
-  abstract Made make(Path directory, BlockDevice array, Consumer<String> whenEnded, Env env)
-      throws IOException;
+  /** Creates the device and returns its path. */
+  abstract Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException;
 
   /**
    * Gives the device the size that the array has got, also while it is mounted.
@@ -319,8 +273,18 @@ enum HostDisk {
     }
   }
 
-  private static String sectorBytes(BlockDevice array) {
-    return Integer.toString(array.blockSizes().minimum());
+  /** Returns the mount points of a device and of devices stacked on it, such as LVM volumes. */
+  static List<Path> directories(Path device) throws IOException {
+    List<Path> found = new ArrayList<>();
+    MountPoint.of(device).forEach(mount -> found.add(mount.path()));
+    for (Path part : parts(device)) {
+      try (Stream<Path> holders = Files.list(sys(part, "holders"))) {
+        for (Path holder : holders.toList()) {
+          found.addAll(directories(device.resolveSibling(holder.getFileName())));
+        }
+      }
+    }
+    return found;
   }
 
   /** The size that the kernel has for a block device. */

@@ -3,6 +3,9 @@ package io.mirrorctl.cli.attach;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import com.google.common.base.CharMatcher;
+import io.mirrorctl.cli.attach.worker.Geometry;
+import io.mirrorctl.cli.attach.worker.KernelFile;
+import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
@@ -10,7 +13,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.file.Path;
 
-/** The kernel's NBD client, by its generic netlink family: what {@code nbd-client} cannot do. */
+/** Configures the kernel's NBD client through its generic netlink family. */
 final class KernelNbd {
   private static final int NETLINK_GENERIC = 16;
 
@@ -23,26 +26,65 @@ final class KernelNbd {
   private static final short FAMILY_ID = 1;
   private static final short FAMILY_NAME = 2;
 
+  private static final byte CONNECT = 1;
   private static final byte RECONFIGURE = 3;
   private static final short INDEX = 1;
   private static final short SIZE_BYTES = 2;
+  private static final short BLOCK_SIZE_BYTES = 3;
+  private static final short TIMEOUT = 4;
+  private static final short SERVER_FLAGS = 5;
+  private static final short SOCKETS = 7;
+  private static final short SOCKET_ITEM = 1;
+  private static final short SOCKET_DESCRIPTOR = 1;
 
   private static final int HEADER_BYTES = 16;
   private static final int GENERIC_HEADER_BYTES = 4;
 
   private KernelNbd() {}
 
+  /** Creates a device that sends its requests to a socket. The kernel picks a free device. */
+  static Path connect(KernelFile requests, Geometry geometry) throws IOException {
+    // FUA is not offered, so the kernel follows such a write with a flush.
+    int flags =
+        Nbd.FLAG_HAS_FLAGS
+            | Nbd.FLAG_SEND_FLUSH
+            | Nbd.FLAG_SEND_WRITE_ZEROES
+            | (geometry.discards() ? Nbd.FLAG_SEND_TRIM : 0);
+    ByteBuffer descriptor =
+        attribute(SOCKET_DESCRIPTOR, buffer(4).putInt(requests.descriptor()).flip());
+    ByteBuffer settings =
+        buffer(64)
+            .put(number(SIZE_BYTES, geometry.bytes()))
+            .put(number(BLOCK_SIZE_BYTES, geometry.sectorBytes()))
+            .put(number(TIMEOUT, 0)) // Requests wait indefinitely.
+            .put(number(SERVER_FLAGS, flags))
+            .put(attribute(SOCKETS, attribute(SOCKET_ITEM, descriptor)))
+            .flip();
+    try (KernelFile socket = KernelFile.netlink(NETLINK_GENERIC)) {
+      return Path.of(
+          "/dev/nbd"
+              + find(ask(socket, family(socket), REQUEST, CONNECT, settings), INDEX).getInt());
+    }
+  }
+
+  private static short family(KernelFile socket) throws IOException {
+    ByteBuffer name = attribute(FAMILY_NAME, ByteBuffer.wrap("nbd\0".getBytes(US_ASCII)));
+    return find(ask(socket, CONTROLLER, REQUEST, GET_FAMILY, name), FAMILY_ID).getShort();
+  }
+
+  private static ByteBuffer number(short type, long value) {
+    return attribute(type, buffer(8).putLong(value).flip());
+  }
+
   /** Changes the size of a device, also while it is in use. */
   static void resize(Path device, long bytes) throws IOException {
     int index = Integer.parseInt(CharMatcher.inRange('0', '9').retainFrom(device.toString()));
     try (KernelFile socket = KernelFile.netlink(NETLINK_GENERIC)) {
-      ByteBuffer name = attribute(FAMILY_NAME, ByteBuffer.wrap("nbd\0".getBytes(US_ASCII)));
-      ByteBuffer reply = ask(socket, CONTROLLER, REQUEST, GET_FAMILY, name);
-      short family = shortOf(reply, FAMILY_ID);
+      short family = family(socket);
       ByteBuffer changes =
           buffer(20)
               .put(attribute(INDEX, buffer(4).putInt(index).flip()))
-              .put(attribute(SIZE_BYTES, buffer(8).putLong(bytes).flip()))
+              .put(number(SIZE_BYTES, bytes))
               .flip();
       ByteBuffer _ = ask(socket, family, (short) (REQUEST | ACKNOWLEDGE), RECONFIGURE, changes);
     }
@@ -81,15 +123,15 @@ final class KernelNbd {
     }
   }
 
-  private static short shortOf(ByteBuffer attributes, short wanted) throws IOException {
+  private static ByteBuffer find(ByteBuffer attributes, short wanted) throws IOException {
     while (attributes.remaining() >= 4) {
       int start = attributes.position();
       int length = attributes.getShort();
       if (attributes.getShort() == wanted) {
-        return attributes.getShort();
+        return attributes;
       }
       attributes.position(start + (length + 3) / 4 * 4);
     }
-    throw new IOException("the kernel does not name its NBD client");
+    throw new IOException("the reply of the kernel's NBD client is incomplete; use --via fuse");
   }
 }

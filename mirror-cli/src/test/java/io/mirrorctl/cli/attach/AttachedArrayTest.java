@@ -7,6 +7,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import java.time.Instant;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -27,7 +28,14 @@ class AttachedArrayTest {
         "vol",
         () -> {
           seconds += 6;
-          return seconds < away ? Optional.of("n1 has no array vol") : Optional.empty();
+          return seconds < away
+              ? Optional.of(
+                  new AttachmentStatus(
+                      "vol",
+                      AttachmentStatus.State.WAITING_FOR_NODE,
+                      Instant.EPOCH,
+                      "n1 has no array vol"))
+              : Optional.empty();
         },
         new Env(ticker, real.wallClock(), real.random(), real.io(), real.timer()));
   }

@@ -6,7 +6,6 @@ import io.mirrorctl.core.block.Burst;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.EOFException;
 import java.io.IOException;
@@ -99,10 +98,7 @@ final class ClientConnection implements ReplyReader.Requests {
       ClientSession.Setup setup,
       Consumer<ClientConnection> whenEnded) {
     this.socket = socket;
-    this.host =
-        export.toleratesResets() || setup.self() instanceof DiskClient.Attached
-            ? Optional.of(new HostWatch(socket))
-            : Optional.empty();
+    this.host = export.toleratesResets() ? Optional.of(new HostWatch(socket)) : Optional.empty();
     this.unflushed = setup.unflushed();
     this.requestTimeout = setup.config().requestTimeout();
     this.env = setup.env();

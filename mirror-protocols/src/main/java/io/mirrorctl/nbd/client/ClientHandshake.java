@@ -89,7 +89,7 @@ final class ClientHandshake {
       case DiskClient.Single single -> claim(single);
       case DiskClient.Attached attached -> attach(attached);
     }
-    if (known && !(self instanceof DiskClient.Attached)) {
+    if (known) {
       // earlier disk servers do not care
       endsSessions = server.ask(Nbd.OPT_SESSION, session.toBytes()).isAck();
     }

@@ -366,6 +366,10 @@ final class ClientSocket implements Closeable {
     }
   }
 
+  SocketChannel channel() {
+    return channel;
+  }
+
   void wakeup() {
     selector.wakeup();
   }

@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One request from the call that made it to its end, over as many connections as that takes.
@@ -265,6 +266,13 @@ final class NbdRequest {
     if (refusal == null) {
       refusal = why;
     }
+  }
+
+  /** Returns the error in the server's reply, or null if there was none. */
+  @Nullable DeviceException serverError() {
+    return refusal == null
+        ? null
+        : new DeviceException(refusal.kind(), this + ": " + refusal.text());
   }
 
   /** Whether an error has come. */

@@ -1,12 +1,13 @@
-package io.mirrorctl.cli.attach;
+package io.mirrorctl.cli.attach.worker;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.block.DeviceFeature;
-import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -15,47 +16,75 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Random;
-import java.util.Set;
-import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Used by other processes, as {@link FuseFile} wants it. */
+/** Only child processes access the file, as {@link FuseChannel} requires. */
 @Timeout(GiveUp.SECONDS)
-class FuseFileTest {
+class FuseChannelTest {
   private static final int BYTES = 3 << 20;
 
   @TempDir Path directory;
   private final ForgetfulNodes nodes = new ForgetfulNodes(BYTES);
-  private final CountDownLatch ended = new CountDownLatch(1);
   private Path file;
-  private SteadyDevice device;
+  private SimulatedWorker worker;
+  private CompletableFuture<Boolean> served;
 
   @BeforeEach
-  void mount() throws IOException {
+  void mountFile() throws IOException {
     HostNeeds.requireRoot();
     file = Files.createFile(directory.resolve("file"));
-    device = SteadyDevice.connect("vol", List.of(nodes.way()), _ -> {}, Env.system());
-    FuseFile.mount(file, device, ended::countDown, Env.system());
+    mount(true);
+  }
+
+  /** The worker is killed repeatedly during every test. */
+  private void mount(boolean discards) throws IOException {
+    KernelFile kernel = FuseChannel.mount(file);
+    worker =
+        new SimulatedWorker(
+            nodes, log -> new FuseChannel(kernel, log, new Geometry(BYTES, 512, discards)), 1);
+    worker.killOneIn = 12;
+    served =
+        Await.start(
+            Env.system().io(),
+            () -> {
+              try (kernel) {
+                while (worker.path.intake() != KernelChannel.Received.CLOSED) {
+                  worker.step();
+                  LockSupport.parkNanos(200_000);
+                }
+                return true;
+              }
+            });
   }
 
   @AfterEach
-  void unmount() throws Exception {
-    if (device != null) {
-      HostProgram.run("umount", file.toString());
-      assertThat(ended.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
-      device.close();
+  void unmount() throws IOException {
+    if (served != null) {
+      run("umount", file.toString());
+      served.join();
     }
+  }
+
+  @CanIgnoreReturnValue
+  private static String run(String... command) throws IOException {
+    Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+    String output = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
+    if (process.onExit().join().exitValue() != 0) {
+      throw new IOException(output);
+    }
+    return output;
   }
 
   private void copy(Path from, Path to, String... more) throws IOException {
     var command = new ArrayList<>(List.of("dd", "if=" + from, "of=" + to, "bs=1M"));
     command.addAll(List.of(more));
-    String _ = HostProgram.run(command.toArray(String[]::new));
+    String _ = run(command.toArray(String[]::new));
   }
 
   @Test
@@ -79,8 +108,8 @@ class FuseFileTest {
     copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
 
     String offset = Integer.toString(1 << 20);
-    HostProgram.run("fallocate", "--punch-hole", "-o", "0", "-l", "512", file.toString());
-    HostProgram.run("fallocate", "--zero-range", "-n", "-o", offset, "-l", "512", file.toString());
+    run("fallocate", "--punch-hole", "-o", "0", "-l", "512", file.toString());
+    run("fallocate", "--zero-range", "-n", "-o", offset, "-l", "512", file.toString());
 
     Arrays.fill(content, 0, 512, (byte) 0);
     Arrays.fill(content, 1 << 20, (1 << 20) + 512, (byte) 0);
@@ -93,34 +122,23 @@ class FuseFileTest {
     new Random(1).nextBytes(content);
     copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
 
-    assertThatThrownBy(() -> HostProgram.run("fallocate", "-l", "512", file.toString()))
+    assertThatThrownBy(() -> run("fallocate", "-l", "512", file.toString()))
         .hasMessageContaining("supported");
-    assertThatThrownBy(() -> HostProgram.run("fallocate", "-n", "-l", "512", file.toString()))
+    assertThatThrownBy(() -> run("fallocate", "-n", "-l", "512", file.toString()))
         .hasMessageContaining("supported");
     assertThat(nodes.durable()).isEqualTo(content);
 
-    HostProgram.run("fallocate", "--punch-hole", "-l", "512", file.toString());
+    run("fallocate", "--punch-hole", "-l", "512", file.toString());
     assertThat(nodes.durable()).startsWith(new byte[512]);
   }
 
   /** Else fstrim would write zeroes to all that is free. */
   @Test
   void whatDisksCannotGiveBackIsNotDiscarded() throws IOException {
-    var untrimmed =
-        new ForwardingDevice(device) {
-          @Override
-          public Set<DeviceFeature> features() {
-            return Set.of(DeviceFeature.DISCARD);
-          }
-        };
-    String other = Files.createFile(directory.resolve("other")).toString();
-    FuseFile.mount(Path.of(other), untrimmed, () -> {}, Env.system());
-    try {
-      assertThatThrownBy(() -> HostProgram.run("fallocate", "--punch-hole", "-l", "512", other))
-          .hasMessageContaining("unsupported");
-    } finally {
-      HostProgram.run("umount", other);
-    }
+    unmount();
+    mount(false);
+    assertThatThrownBy(() -> run("fallocate", "--punch-hole", "-l", "512", file.toString()))
+        .hasMessageContaining("unsupported");
   }
 
   @Test
@@ -132,11 +150,11 @@ class FuseFileTest {
 
   @Test
   void itHasTheSizeThatTheDeviceHas() throws IOException {
-    assertThat(HostProgram.run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);
+    assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);
 
     nodes.resize(2 * BYTES);
-    long _ = device.remeasure();
+    worker.resized(2 * BYTES);
 
-    assertThat(HostProgram.run("stat", "-c", "%s", file.toString())).isEqualTo("" + 2 * BYTES);
+    assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + 2 * BYTES);
   }
 }

@@ -1,4 +1,4 @@
-package io.mirrorctl.cli.attach;
+package io.mirrorctl.cli.attach.worker;
 
 import static org.assertj.core.api.Assertions.assertThat;
 

@@ -1,9 +1,8 @@
-package io.mirrorctl.cli.attach;
+package io.mirrorctl.cli.attach.worker;
 
 import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.cli.attach.NodeWay.SameArray;
 import io.mirrorctl.core.format.MdUuid;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;

@@ -1,5 +1,7 @@
-package io.mirrorctl.cli.attach;
+package io.mirrorctl.cli.attach.worker;
 
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -27,6 +29,12 @@ final class NodeProbes {
 
   /** A probe of one node. */
   record Result(int node, long startMillis, CompletableFuture<Boolean> outcome) {
+    boolean timedOut() {
+      return outcome.isCompletedExceptionally()
+          && outcome.exceptionNow() instanceof DeviceException e
+          && e.failure() == IoFailure.TIMEOUT;
+    }
+
     /** Throws the reason why the probe failed, if it did. */
     void check() throws IOException {
       boolean _ = Await.joined(outcome);

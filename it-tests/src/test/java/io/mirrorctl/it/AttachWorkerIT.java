@@ -1,0 +1,238 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.cli.attach.worker.Worker;
+import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import java.util.stream.Collectors;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Kills and replaces the worker process of an attached device. */
+@Tag("slow")
+class AttachWorkerIT {
+  private static final int KILLS = Integer.getInteger("attach.kills", 3);
+
+  @TempDir static Path directory;
+  private static ServedArray array;
+  private static Path mountPoint;
+  private Background supervisor;
+
+  @BeforeAll
+  static void startNode() throws IOException {
+    HostNeeds.requireRoot();
+    HostNeeds.requirePrograms("losetup", "mkfs.ext4", "e2fsck");
+    mountPoint = Files.createDirectory(directory.resolve("mnt"));
+    array =
+        ServedArray.start(
+            directory, ArrayOnDisks.create(directory, 64 << 20, 2, BitmapKind.INTERNAL, 1 << 20));
+  }
+
+  @AfterAll
+  static void stopNode() {
+    if (array != null) {
+      array.close();
+    }
+  }
+
+  @BeforeEach
+  void attach() throws IOException {
+    install("first");
+    supervisor =
+        Background.start(
+            mirrorctl("attach", "v", "--foreground", "--via", "fuse", "--nbd", array.uri()),
+            Files.createTempFile(directory, "attach", ".log"));
+    supervisor.await("the device", () -> supervisor.log().contains("ready name="));
+  }
+
+  @AfterEach
+  void detach() {
+    if (Files.exists(file("state"))) {
+      Tool.of(mirrorctl("detach", "v", "--force")).runToAnyEnd();
+    }
+    supervisor.close();
+  }
+
+  private static List<String> mirrorctl(String... arguments) {
+    var command =
+        new ArrayList<>(
+            List.of(
+                "env",
+                "MIRRORCTL_RUNTIME_DIRECTORY=" + directory.resolve("run"),
+                "MIRRORCTL_LAUNCHER=" + directory.resolve("launcher")));
+    command.addAll(Jvm.mirrorctl());
+    command.addAll(List.of(arguments));
+    return command;
+  }
+
+  /** Installs a version that is recognizable by an additional entry in its class path. */
+  private static void install(Object entry) throws IOException {
+    var command = new ArrayList<>(Jvm.mirrorctl());
+    int classPath = command.indexOf("-cp") + 1;
+    command.set(classPath, command.get(classPath) + ":" + entry);
+    command.addAll(1, Worker.JAVA_OPTIONS);
+    installScript(
+        "exec " + command.stream().map(ShellWord::of).collect(Collectors.joining(" ")) + " \"$@\"");
+  }
+
+  private static void installScript(String script) throws IOException {
+    Path launcher = Files.writeString(directory.resolve("launcher"), "#!/bin/sh\n" + script + "\n");
+    Files.setPosixFilePermissions(launcher, PosixFilePermissions.fromString("rwx------"));
+  }
+
+  private static Path file(String name) {
+    return directory.resolve("run/attach/v").resolve(name);
+  }
+
+  private ProcessHandle worker() {
+    return ProcessHandle.of(supervisor.pid())
+        .orElseThrow()
+        .children()
+        .filter(child -> child.info().commandLine().orElse("").contains(Worker.COMMAND))
+        .findFirst()
+        .orElseThrow();
+  }
+
+  private void reload() {
+    Tool.of("kill", "-HUP", supervisor.pid()).run();
+  }
+
+  private void awaitState(String text) {
+    supervisor.await(text, () -> Files.readString(file("state")).contains(text));
+  }
+
+  private static Tool write(String options) {
+    return Tool.of(
+        "dd",
+        "if=/dev/urandom",
+        "of=" + file("device"),
+        "bs=4096",
+        "count=1",
+        "oflag=direct",
+        "conv=" + options);
+  }
+
+  @Test
+  void ext4SurvivesKillsAndUpgrades() throws Exception {
+    Tool.of("mkfs.ext4", "-qF", file("device")).run();
+    Tool.of("mount", file("device"), mountPoint).run();
+    try (var writer = new VerifyingWriter(mountPoint)) {
+      for (int i = 0; i < KILLS; i++) {
+        writer.awaitProgress();
+        ProcessHandle victim = worker();
+        victim.destroyForcibly();
+        if (i == 1) {
+          array.node().kill();
+          array.node().restart();
+        }
+        supervisor.await("the worker's exit", () -> !victim.isAlive());
+      }
+      writer.awaitProgress();
+      ProcessHandle old = worker();
+
+      installScript("exit 7");
+      reload();
+      awaitState("exited with status 7");
+      install(mountPoint.resolve("lib"));
+      reload();
+      awaitState("is stored on the array");
+      assertThat(Tool.of(mirrorctl("attach", "--list")).run().out())
+          .contains("ok, but the reload failed");
+      assertThat(worker()).isEqualTo(old);
+
+      install("second");
+      reload();
+      supervisor.await("the old worker's exit", () -> !old.isAlive());
+      writer.awaitProgress();
+      assertThat(worker().info().commandLine().orElseThrow()).contains(":second");
+      awaitState("state=SERVING");
+    }
+    Tool.of("umount", mountPoint).run();
+    Tool.of("e2fsck", "-fn", file("device")).run();
+    assertThat(supervisor.terminate()).isZero();
+  }
+
+  @Test
+  void nothingIsReplayedAfterAnotherClientHasAttachedTheArray() throws Exception {
+    write("notrunc").run();
+    supervisor.pause();
+    worker().destroyForcibly();
+    // A client with this host's boot ID is admitted without the usual delay of a minute.
+    UUID boot =
+        UUID.fromString(Files.readString(Path.of("/proc/sys/kernel/random/boot_id")).strip());
+    NbdUri uri = NbdUri.parse(array.uri());
+    NbdDevice other =
+        NbdDevice.attach(
+            uri,
+            NbdClientConfig.DEFAULT,
+            new AttachLock.Client(boot, "h2"),
+            false,
+            SteadyTime.env());
+    other.write(0, ByteBuffer.allocate(4096));
+    other.detach();
+    supervisor.resume();
+
+    assertThat(write("fsync").runToAnyEnd().err()).contains("Input/output error");
+    awaitState("h2 has had it attached since");
+    try (var reader = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, SteadyTime.env())) {
+      ByteBuffer content = ByteBuffer.allocate(4096);
+      reader.read(0, content);
+      assertThat(content.array()).containsOnly(0);
+    }
+  }
+
+  @Test
+  void aFlushWaitsWhileNoWorkerCanReadTheLogAndFailsAfterAForcedDetach() throws Exception {
+    write("notrunc").run();
+    String log =
+        Tool.of("find", "/proc/%d/fd".formatted(supervisor.pid()), "-lname", "*mirrorctl-requests*")
+            .runToAnyEnd()
+            .out()
+            .strip();
+    Files.writeString(Path.of(log), "mctllog9", StandardOpenOption.WRITE);
+    try (var device = FileChannel.open(file("device"), StandardOpenOption.WRITE)) {
+      worker().destroyForcibly();
+      awaitState("unknown layout");
+      var flush =
+          Await.start(
+              Env.system().io(),
+              () -> {
+                device.force(true);
+                return true;
+              });
+      String list = Tool.of(mirrorctl("attach", "--list")).run().out();
+      boolean waited = !flush.isDone();
+
+      Tool.of(mirrorctl("detach", "v", "--force")).run();
+
+      assertThat(list).contains("waits: the worker process does not start");
+      assertThat(waited).isTrue();
+      assertThatThrownBy(() -> Await.joined(flush)).hasMessageContaining("Input/output error");
+    }
+  }
+}
