@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -30,7 +31,9 @@ class PageIT {
         nodes.node(1).kill();
 
         browser.await("Node n2 is down.");
-        assertThat(browser.value("document.title")).isEqualTo("Node n2 is down. – n1");
+        browser.await("mirrorctl eject n2");
+        Awaitility.await()
+            .until(() -> browser.value("document.title").equals("Node n2 is down. – n1"));
         nodes.node(1).restart();
         browser.await("All is well with 1 array and 2 nodes");
 
@@ -62,7 +65,12 @@ class PageIT {
         browser.open(address(node));
 
         browser.await("Node <b>n<_b>");
-        assertThat(browser.text()).contains(markup, "\\u202exxx");
+        MemberFiles.mirrorctl("fail", "m", disks.getFirst(), "--socket", directory.resolve("s"))
+            .run();
+        browser.await("mirrorctl re-add m '%s'".formatted(disks.getFirst()));
+        assertThat(browser.text())
+            .doesNotContain("Infinity", "NaN", "undefined")
+            .contains(markup, "\\u202exxx");
         assertThat(browser.value("document.querySelectorAll('img, b').length")).isEqualTo("0");
         assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
         assertThat(browser.value("disk({path: '', state: 'in-sync'}, []).textContent"))

@@ -33,6 +33,8 @@ import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import org.apache.zookeeper.ZKUtil;
+import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -225,5 +227,21 @@ class HealthOracleTest {
     start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper))).node().kill();
     one.applyRemedy(ProblemCode.NODE_DOWN, "n2");
     one.awaitHealthy();
+  }
+
+  @Test
+  void aLunWhoseReservationsAreLostIsRenewed() throws Exception {
+    String zookeeper = zookeeper();
+    List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
+    HealthRig node = head(zookeeper, "n1", disks);
+    node.succeed("target", "create", TARGET, "--mode", "active-standby");
+    node.succeed("target", "map", TARGET, "m");
+    node.node().close();
+    ZKUtil.deleteRecursive(
+        own(new ZooKeeper(zookeeper, 30_000, _ -> {})), ClusterConfig.root("c") + "/luns");
+
+    node = head(zookeeper, "n1", disks);
+    node.applyRemedy(ProblemCode.LUN_UNAVAILABLE, "lost its reservations");
+    node.awaitHealthy();
   }
 }

@@ -143,7 +143,10 @@ final class ArrayFence {
       switch (disk.fence(victims)) {
         case DONE -> LOG.info("{}: {} is fenced", disk.name(), who);
         case BEFORE_USE ->
-            LOG.warn("{}: is away; {} is fenced there before it is used", disk.name(), who);
+            LOG.info(
+                "{} is unreachable; {} will be fenced there before the disk is used again",
+                disk.name(),
+                who);
         case NOT_POSSIBLE -> {}
       }
     } catch (IOException e) {

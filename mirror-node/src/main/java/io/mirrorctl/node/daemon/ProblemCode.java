@@ -57,7 +57,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "A client request has been waiting for at least 5 seconds.",
-      "Resolve the cause. `mirrorctl why` shows what each request is waiting for."),
+      "Resolve the cause. To see what each request is waiting for, run mirrorctl why."),
   IO_ERRORS(
       Severity.CRITICAL,
       Scope.NODE,
@@ -93,7 +93,7 @@ public enum ProblemCode {
       Scope.CLUSTER,
       EventKind.TAKEOVER_WAITING,
       "A dead node has not been fenced, so its work cannot be taken over.",
-      "Fix the fence command, or power the node off and run `mirrorctl eject NODE --fenced`."),
+      "Fix the fence command, or power the node off and run `eject NODE --fenced`."),
   TARGET_UNSERVED(
       Severity.CRITICAL,
       Scope.CLUSTER,
@@ -147,7 +147,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "A rebuild, resync or check is paused.",
-      "Resume it with `mirrorctl sync NAME --resume`."),
+      "Resume it with `sync NAME --resume`."),
   NODE_DOWN(
       Severity.WARNING,
       Scope.CLUSTER,

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.events;
 
+import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.Severity;
 import java.io.Closeable;
@@ -55,10 +56,16 @@ public final class EventFeed implements AutoCloseable {
 
   /** The same, and writes it to the log of the part that reports it. */
   public void tell(NodeEvent event, System.Logger log, Level level) {
-    System.Logger target =
-        level == Level.INFO && event.severity() != Severity.DEBUG ? INCIDENTS : log;
+    System.Logger target = level == Level.INFO && isMilestone(event) ? INCIDENTS : log;
     target.log(level, "{0}: {1}", event.event(), event.sentence());
     tell(event);
+  }
+
+  /** Every membership change pauses I/O briefly. A long pause is logged as a problem. */
+  private static boolean isMilestone(NodeEvent event) {
+    return event.severity() != Severity.DEBUG
+        && !EventKind.IO_HELD.matches(event)
+        && !EventKind.IO_RESUMED.matches(event);
   }
 
   /** What happened last, the newest first. */

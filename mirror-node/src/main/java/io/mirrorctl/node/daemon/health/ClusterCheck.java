@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -19,10 +20,57 @@ import java.util.stream.Stream;
  */
 record ClusterCheck(
     String self, ClusterLook cluster, List<AwayNode> away, boolean hasSharedArrays) {
+  /**
+   * Returns the new snapshot with the dead nodes of the previous one, while I/O is still paused. A
+   * node leaves the view when the regroup starts, but is recorded as lost only when it ends.
+   */
+  static ClusterLook withDepartingPeers(ClusterLook now, Optional<ClusterLook> before) {
+    if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
+      return now;
+    }
+    Stream<ClusterLook.Peer> departing =
+        before.stream()
+            .flatMap(look -> look.peers().stream())
+            .filter(peer ->
+                peer.isSilent()
+                    && now.peers().stream().noneMatch(other -> other.number() == peer.number()))
+            .map(peer ->
+                new ClusterLook.Peer(
+                    peer.name(),
+                    peer.number(),
+                    peer.incarnation(),
+                    peer.silentMillis(),
+                    true,
+                    Optional.of("the regroup is in progress"),
+                    false));
+    return new ClusterLook(
+        now.cluster(),
+        now.zookeeper(),
+        now.out(),
+        now.hold(),
+        now.lease(),
+        Stream.concat(now.peers().stream(), departing).toList(),
+        now.view());
+  }
+
   void find(long wallMillis, Consumer<Finding> out) {
     cluster.out().map(this::halted).ifPresent(out);
     cluster.lease().filter(_ -> !isConnected()).map(this::disconnected).ifPresent(out);
     unresponsivePeers().map(this::takeover).forEach(out);
+    cluster
+        .hold()
+        .filter(
+            hold -> hold.cause() == HoldCause.REGROUP && hold.millis() >= ArrayCheck.STALL_MILLIS)
+        .map(hold ->
+            new Finding(
+                    ProblemCode.IO_STALLED,
+                    "",
+                    self,
+                    "Node %s has paused I/O to shared arrays until the nodes agree on a membership change"
+                        .formatted(self))
+                .severity(impact())
+                .age(hold.millis()))
+        .ifPresent(out);
     for (AwayNode node : away) {
       if (node.lost()
           && !node.name().equals(self)

@@ -78,7 +78,11 @@ public final class NodeHealth implements AutoCloseable {
             "the cluster membership",
             Optional.empty(),
             Duration.ZERO,
-            () -> membership.isPresent() ? Optional.of(membership.get().look()) : Optional.empty(),
+            () ->
+                membership.isPresent()
+                    ? Optional.of(
+                        ClusterCheck.withDepartingPeers(membership.get().look(), cluster()))
+                    : Optional.empty(),
             env);
     this.targets =
         new Probe<>(

@@ -77,7 +77,7 @@ final class NodeStart {
     Optional<HttpEndpoint> http = Optional.empty();
     try {
       if (config.http().isPresent()) { // it may take long to get into the cluster
-        var joining = new NodeStatus.Joining(config.name());
+        var joining = new NodeStatus.Joining(config.name(), events.now());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }
       Optional<ClusterMembership> membership =

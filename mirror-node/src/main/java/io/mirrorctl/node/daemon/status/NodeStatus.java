@@ -7,6 +7,8 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.AbsentArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
@@ -18,6 +20,7 @@ import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -66,18 +69,29 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   }
 
   /** The status of a node that is not in its cluster yet. */
-  public record Joining(String name) implements HttpEndpoint.Source {
+  public record Joining(String name, Instant since) implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
-      return MetricSnapshots.builder().build();
+      var families = new Families();
+      NodeMetrics.addHealth(health(), families);
+      return families.all();
     }
 
     @Override
     public Health health() {
-      return new Health(
-          name,
-          List.of(),
-          List.of("Node %s is starting and has not checked anything yet.".formatted(name)));
+      ProblemCode code = ProblemCode.NODE_HALTED;
+      var problem =
+          new Problem(
+              code.toString(),
+              code.severity(),
+              "",
+              name,
+              List.of(name),
+              since,
+              "Node %s is starting and has not joined its cluster yet.".formatted(name),
+              "If this persists, check ZooKeeper and the node's log.",
+              Optional.empty());
+      return new Health(name, List.of(problem), List.of());
     }
 
     @Override

@@ -49,6 +49,7 @@ class HealthWhileJoiningTest {
           .atMost(GiveUp.AFTER)
           .ignoreException(ConnectException.class)
           .until(() -> ask(port, "/health").statusCode() == 200);
+      assertThat(ask(port, "/health").body()).startsWith("critical");
       HttpResponse<String> ready = ask(port, "/ready");
       assertThat(ready.statusCode()).isEqualTo(503);
       assertThat(ready.body()).contains("node n1 is not in its cluster yet");
