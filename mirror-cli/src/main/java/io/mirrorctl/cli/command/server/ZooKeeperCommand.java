@@ -1,0 +1,65 @@
+package io.mirrorctl.cli.command.server;
+
+import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.EnsembleMember;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Parameters;
+
+@Command(
+    name = "zookeeper",
+    description = {
+      "Run one server of a ZooKeeper ensemble, until SIGTERM.",
+      "setup configures this server as the service mirrorctl-zookeeper. A server with an empty"
+          + " data directory does not vote in an existing ensemble until it has synchronized.",
+      "When it has joined a majority, or after 10 seconds, it prints one line: ready"
+          + " serving=true or ready serving=false."
+    })
+public final class ZooKeeperCommand extends Subcommand {
+  /** Lets a rolling restart wait for each server, without blocking the boot of the first host. */
+  private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
+
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
+  @Parameters(paramLabel = "FILE", description = "A standard zoo.cfg.")
+  private Path file;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    System.setProperty("io.netty.noUnsafe", "true"); // Avoids a deprecation warning from the JVM.
+    EnsembleMember member;
+    try {
+      member = EnsembleMember.start(file);
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+    // There is no shutdown hook: acknowledged changes are durable, and ZooKeeper's own exit status
+    // must be preserved.
+    var _ =
+        member
+            .stopped()
+            .whenComplete((_, failure) -> {
+              console.fail(
+                  new Failure(
+                      ExitCode.FAILED,
+                      (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())
+                          + "; check the addresses and directories in "
+                          + file));
+              Serving.halt(ExitCode.FAILED.code());
+            });
+    Env env = Env.system();
+    long deadline = env.millis() + JOIN_TIMEOUT.toMillis();
+    while (!member.isRunning() || (!member.isServing() && env.millis() < deadline)) {
+      env.sleep(POLL_INTERVAL);
+    }
+    Serving.serve("ready serving=" + member.isServing(), console);
+    return ExitCode.DONE;
+  }
+}
