@@ -21,6 +21,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
+import java.util.Set;
 
 /**
  * What a client asks of a node over its control socket: one line of JSON, whose {@code do} names
@@ -33,6 +34,10 @@ import java.util.OptionalLong;
   @JsonSubTypes.Type(value = NodeRequest.Assemble.class, name = "assemble"),
   @JsonSubTypes.Type(value = NodeRequest.Scan.class, name = "scan"),
   @JsonSubTypes.Type(value = NodeRequest.Stop.class, name = "stop"),
+  @JsonSubTypes.Type(value = NodeRequest.Remember.class, name = "remember"),
+  @JsonSubTypes.Type(value = NodeRequest.Forget.class, name = "forget"),
+  @JsonSubTypes.Type(value = NodeRequest.Autostart.class, name = "autostart"),
+  @JsonSubTypes.Type(value = NodeRequest.Discover.class, name = "discover"),
   @JsonSubTypes.Type(value = NodeRequest.Detail.class, name = "detail"),
   @JsonSubTypes.Type(value = NodeRequest.Status.class, name = "status"),
   @JsonSubTypes.Type(value = NodeRequest.Add.class, name = "add"),
@@ -98,6 +103,29 @@ public sealed interface NodeRequest<A> {
 
   /** Assembles what is configured, or what is there. */
   record Scan() implements NodeRequest<ScanResult> {}
+
+  /** Records a running array, so that it starts automatically: on all nodes, if it is shared. */
+  record Remember(String array) implements NodeRequest<Nothing> {
+    public Remember {
+      ArrayNames.check(array);
+    }
+  }
+
+  /** Stops an array and reverses {@link Remember}. */
+  record Forget(String array) implements NodeRequest<Nothing> {
+    public Forget {
+      ArrayNames.check(array);
+    }
+  }
+
+  /** Lists the arrays that the node assembles when it starts. */
+  record Autostart() implements NodeRequest<Autostart.Names> {
+    /** The arrays in the node's configuration, and those that were recorded by {@link Remember}. */
+    public record Names(Set<String> configured, Set<String> remembered) {}
+  }
+
+  /** Lists the nodes and disk servers of the cluster. */
+  record Discover() implements NodeRequest<Topology> {}
 
   /** Stops an array; answered when its disks are closed. */
   record Stop(String array) implements NodeRequest<Nothing> {

@@ -62,6 +62,9 @@ public final class Scans {
   /** Configured arrays that were not in use yet since the node started. */
   private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
 
+  /** Remembered arrays, which are started like configured ones. */
+  private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
+
   /** An array that is waited for. */
   private static final class Missing {
     private volatile String reason;
@@ -97,10 +100,15 @@ public final class Scans {
    * @param unwanted asked before each array
    */
   public void begin(BooleanSupplier unwanted) throws InterruptedException {
-    if (config.arrays().isEmpty()) {
+    begin(config.arrays(), unwanted);
+  }
+
+  private void begin(List<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    if (wanted.isEmpty()) {
       return;
     }
-    for (ScanResult.Entry array : scan(asOfNow(config.arrays()), unwanted).arrays()) {
+    for (ScanResult.Entry array : scan(asOfNow(wanted), unwanted).arrays()) {
       reason(array)
           .ifPresent(reason -> {
             LOG.log(
@@ -112,6 +120,17 @@ public final class Scans {
           });
     }
     tryAfter(FIRST_PAUSE_MILLIS);
+  }
+
+  /** Assembles additional arrays as if they were configured, and keeps retrying those that fail. */
+  public void adopt(List<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    wanted.forEach(array -> adopted.put(array.name(), array));
+    begin(wanted, unwanted);
+  }
+
+  private Stream<WantedArray> allWanted() {
+    return Stream.concat(config.arrays().stream(), adopted.values().stream());
   }
 
   private boolean expectsDisks() {
@@ -166,7 +185,10 @@ public final class Scans {
     try {
       Map<String, Missing> tried = Map.copyOf(missing);
       List<WantedArray> wanted =
-          config.arrays().stream().filter(array -> tried.containsKey(array.name())).toList();
+          allWanted().filter(array -> tried.containsKey(array.name())).toList();
+      if (wanted.isEmpty()) {
+        return;
+      }
       for (ScanResult.Entry array : scan(asOfNow(wanted), arrays::hasEnded).arrays()) {
         settle(array, tried.get(array.name()));
       }
@@ -205,7 +227,7 @@ public final class Scans {
 
   /** Looks at the disks and assembles what is configured, or what is there. */
   public ScanResult scan() throws IOException, InterruptedException {
-    if (config.disks().isEmpty() && config.arrays().isEmpty()) {
+    if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
           "node %s is not told where to look; start it with --config FILE in which disks: or arrays: says so"
               .formatted(node));
@@ -230,7 +252,7 @@ public final class Scans {
                   .filter(uuid -> !running.containsValue(uuid))
                   .toList());
       List<ScanDecision> choices =
-          config.arrays().isEmpty()
+          wanted.isEmpty()
               ? ScanDecision.found(look, running, looker)
               : ScanDecision.configured(wanted, look, running);
       List<ScanResult.Entry> entries = new ArrayList<>();

@@ -30,6 +30,8 @@ import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.inventory.NodeDirectory;
+import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
 import io.mirrorctl.node.targets.KnownTargets;
@@ -59,6 +61,8 @@ public final class NodeService {
   private final Waits waits;
   private final Monitoring monitoring;
   private final PresentConfig config;
+  private final RememberedArrays remembered;
+  private final NodeDirectory directory;
 
   /**
    * @param nbd where the node offers its arrays, with the ports that the system chose
@@ -72,6 +76,8 @@ public final class NodeService {
       Insight insight,
       NodeHealth health,
       AnnouncedDisks announcements,
+      RememberedArrays remembered,
+      NodeDirectory directory,
       Supplier<List<Endpoint>> nbd,
       EventFeed events,
       Env env) {
@@ -82,6 +88,8 @@ public final class NodeService {
     this.insight = insight;
     this.health = health;
     this.nbd = nbd;
+    this.remembered = remembered;
+    this.directory = directory;
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
     this.waits = new Waits(arrays, slots, events, env);
     this.monitoring = new Monitoring(arrays, health, events);
@@ -115,6 +123,16 @@ public final class NodeService {
         }
         yield new NodeRequest.Nothing();
       }
+      case NodeRequest.Remember r -> {
+        remembered.remember(r.array());
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Forget r -> {
+        remembered.forget(r.array());
+        yield new NodeRequest.Nothing();
+      }
+      case NodeRequest.Autostart _ -> remembered.autostart();
+      case NodeRequest.Discover _ -> directory.topology(remembered.sharedNames());
       case NodeRequest.Detail r -> detail(r.array());
       case NodeRequest.Status r ->
           r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();

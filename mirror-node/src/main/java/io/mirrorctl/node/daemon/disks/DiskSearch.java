@@ -28,6 +28,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * Finds members of arrays among the disks that the node is configured to look at, by what their
@@ -47,6 +48,7 @@ public final class DiskSearch {
   private final OpenDisks.Opener opener;
   private final Duration longest;
   private final Env env;
+  private volatile List<String> remembered = List.of();
 
   /** Disks that have answered nothing for too long; each keeps a thread until it answers. */
   private final Set<String> silent = ConcurrentHashMap.newKeySet();
@@ -222,7 +224,21 @@ public final class DiskSearch {
 
   /** The names of all disks that are there to be looked at. */
   List<String> disks() {
-    return DiskPatterns.expand(patterns);
+    return DiskPatterns.expand(
+        Stream.concat(patterns.stream(), remembered.stream()).distinct().toList());
+  }
+
+  /**
+   * Sets the patterns of the remembered arrays, which are searched in addition to the configured
+   * ones.
+   */
+  public void setRememberedDisks(List<String> disks) {
+    remembered = List.copyOf(disks);
+  }
+
+  /** Returns whether any disks are configured or remembered. */
+  public boolean hasPatterns() {
+    return !patterns.isEmpty() || !remembered.isEmpty();
   }
 
   /** Looks at these disks, whatever is configured. */

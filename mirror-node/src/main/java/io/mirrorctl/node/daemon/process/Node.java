@@ -43,6 +43,8 @@ import io.mirrorctl.node.daemon.disks.SharedView;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.inventory.NodeDirectory;
+import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
@@ -79,6 +81,9 @@ public final class Node implements Closeable {
   private final List<NbdServer> nbd = new CopyOnWriteArrayList<>();
   private final NodeArrays arrays;
   private final Scans scans;
+  private final RememberedArrays remembered;
+  private final NodeDirectory directory;
+  private final PrivateExport privateExport = new PrivateExport();
   private final NodeIscsi iscsi;
   private final Insight insight;
   private final NodeStatus status;
@@ -121,6 +126,16 @@ public final class Node implements Closeable {
     var looker =
         new ScanDecision.Looker(membership.map(ClusterMembership::cluster), HostName.ours());
     this.scans = new Scans(config.name(), config.scan(), catalog, looker, arrays, env);
+    this.remembered =
+        new RememberedArrays(
+            config,
+            membership,
+            arrays,
+            scans,
+            search,
+            array -> ask(new NodeRequest.Stop(array)),
+            env);
+    this.directory = new NodeDirectory(config, membership);
     this.iscsi = new NodeIscsi(config, arrays, membership, events, env);
     var slots = new SlotNames(config.name(), membership);
     this.insight = new Insight(slots, arrays, scans, announcements, env);
@@ -136,7 +151,9 @@ public final class Node implements Closeable {
             insight,
             health,
             announcements,
-            addressesOf(nbd),
+            remembered,
+            directory,
+            () -> nbd.isEmpty() ? privateExport.addresses() : nbdAddresses(),
             events,
             env);
     this.control = socket.map(open -> new ControlServer(open, service::serve, env));
@@ -173,11 +190,15 @@ public final class Node implements Closeable {
       arrays.assemble(array, Optional.empty());
     }
     scans.begin(unwanted);
+    remembered.start(unwanted);
     iscsi.makeTargets();
     checkWanted(unwanted);
     if (!config.nbd().isEmpty()) {
       var _ = export(config.nbd().toArray(Endpoint[]::new));
+    } else {
+      socket().ifPresent(path -> privateExport.open(path, exports, env));
     }
+    directory.publish(nbdAddresses());
     iscsi.serve(unwanted);
     membership.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
     insight.start();
@@ -373,6 +394,7 @@ public final class Node implements Closeable {
 
   /** Whatever cannot be closed, the arrays are stopped. */
   private void end() throws IOException {
+    remembered.close();
     arrays.aboutToStop();
     try (Closer inReverse = Closer.create()) {
       http.ifPresent(inReverse::register);
@@ -382,6 +404,7 @@ public final class Node implements Closeable {
       inReverse.register(iscsi);
       inReverse.register(arrays::end);
       nbd.reversed().forEach(inReverse::register);
+      inReverse.register(privateExport);
       inReverse.register(iscsi::endSessions);
       control.ifPresent(inReverse::register);
     }

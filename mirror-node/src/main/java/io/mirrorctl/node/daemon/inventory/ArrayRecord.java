@@ -1,0 +1,76 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/**
+ * The stored description of an array that starts automatically.
+ *
+ * @param disks the paths, patterns and URLs at which nodes search for its members
+ * @param forgotten whether the operator has withdrawn the array. The record is kept, so that nodes
+ *     never mistake the loss of ZooKeeper's data for an instruction to stop.
+ */
+record ArrayRecord(
+    String name,
+    UUID uuid,
+    List<String> disks,
+    boolean readOnly,
+    boolean coherent,
+    boolean forgotten) {
+  ArrayRecord {
+    ArrayNames.check(name);
+    requireNonNull(uuid);
+    disks = disks.stream().map(DiskSearch::checkPattern).distinct().sorted().toList();
+  }
+
+  static ArrayRecord of(NodeArray array) {
+    return new ArrayRecord(
+            array.name(),
+            array.uuid(),
+            List.of(),
+            array.request().readOnly(),
+            array.request().coherent(),
+            false)
+        .withDisksOf(array);
+  }
+
+  /**
+   * Adds the current members. A former disk server is dropped once the array is complete without
+   * it, because an unreachable server delays every scan. Paths stay, since they differ between
+   * hosts.
+   */
+  ArrayRecord withDisksOf(NodeArray array) {
+    if (!array.uuid().equals(uuid)) {
+      return this;
+    }
+    ArrayStatus status = array.status();
+    Stream<String> kept =
+        disks.stream().filter(disk -> status.degraded() || !NbdUri.looksLike(disk));
+    Stream<String> current =
+        status.members().stream()
+            .filter(member -> !(member.state() instanceof MemberState.Faulty))
+            .map(member -> DeviceNames.HOST.pattern(member.disk()));
+    return new ArrayRecord(
+        name, uuid, Stream.concat(kept, current).toList(), readOnly, coherent, forgotten);
+  }
+
+  ArrayRecord asForgotten() {
+    return new ArrayRecord(name, uuid, disks, readOnly, coherent, true);
+  }
+
+  WantedArray wanted() {
+    return new WantedArray(name, List.of(), Optional.of(uuid), false, readOnly, coherent);
+  }
+}

@@ -1,0 +1,334 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import com.google.common.collect.Maps;
+import com.google.common.io.MoreFiles;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.UnaryOperator;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The arrays that a node starts although its configuration does not list them. Shared arrays are
+ * recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state
+ * directory. A configured array takes precedence over a record of the same name.
+ *
+ * <p>A record only says what to search for. Assembly applies the same checks as for a configured
+ * array, so an outdated record cannot start an array from stale disks.
+ *
+ * <p>Threading: any thread. ZooKeeper is read only after a record has changed.
+ */
+public final class RememberedArrays implements Closeable {
+  private static final System.Logger LOG = System.getLogger(RememberedArrays.class.getName());
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
+
+  /** Stops an array on this node, unless a client depends on it. */
+  @FunctionalInterface
+  public interface Stopper {
+    void stop(String array) throws IOException;
+  }
+
+  private record Stored(ArrayRecord record, RecordStore store) {}
+
+  private final Optional<RecordStore> local;
+  private final Optional<ClusterRecords> shared;
+  private final Set<String> configured;
+  private final NodeArrays arrays;
+  private final Scans scans;
+  private final DiskSearch search;
+  private final Stopper stopper;
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final AtomicBoolean outdated = new AtomicBoolean(true);
+  private final Map<String, Stored> known = new ConcurrentHashMap<>();
+
+  /** The state of each array when its disks were last recorded. Guarded by {@link #lock}. */
+  private final Map<String, Members> recorded = new HashMap<>();
+
+  private record Members(List<String> disks, boolean degraded) {}
+
+  private volatile @Nullable Future<?> poll;
+  private volatile boolean closed;
+
+  public RememberedArrays(
+      NodeConfig config,
+      Optional<ClusterMembership> membership,
+      NodeArrays arrays,
+      Scans scans,
+      DiskSearch search,
+      Stopper stopper,
+      Env env) {
+    this.local =
+        config
+            .scan()
+            .last()
+            .map(file ->
+                new DirectoryRecords(
+                    file.resolveSibling(MoreFiles.getNameWithoutExtension(file) + ".arrays")));
+    this.shared = membership.map(cluster -> new ClusterRecords(cluster, "remembered"));
+    this.configured =
+        Stream.concat(
+                config.arrays().stream().map(NodeRequest.Assemble::array),
+                config.scan().arrays().stream().map(WantedArray::name))
+            .collect(Collectors.toSet());
+    this.arrays = arrays;
+    this.scans = scans;
+    this.search = search;
+    this.stopper = stopper;
+    this.env = env;
+  }
+
+  /** Starts the recorded arrays, and follows changes of the records until this object is closed. */
+  public void start(BooleanSupplier cancelled) {
+    reconcile(cancelled);
+    poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));
+  }
+
+  /** Returns the names of the arrays that the next start of this node assembles. */
+  public NodeRequest.Autostart.Names autostart() {
+    return new NodeRequest.Autostart.Names(configured, Set.copyOf(known.keySet()));
+  }
+
+  /** Returns the names of the arrays that this node shares, or will share, with other nodes. */
+  public Set<String> sharedNames() {
+    Set<String> names =
+        new TreeSet<>(
+            Maps.filterValues(known, stored -> stored.store() instanceof ClusterRecords).keySet());
+    names.removeAll(configured);
+    for (NodeArray array : arrays.all()) {
+      if (array.shared().isPresent()) {
+        names.add(array.name());
+      } else {
+        names.remove(array.name());
+      }
+    }
+    return names;
+  }
+
+  /** Records a running array. */
+  public void remember(String name) throws IOException, InterruptedException {
+    NodeArray array = arrays.find(name);
+    RecordStore store =
+        array.shared().isPresent()
+            ? shared.orElseThrow()
+            : local.orElseThrow(() ->
+                ArrayException.failed(
+                    "%s cannot be remembered, because the node has no state directory"
+                        .formatted(name)));
+    ArrayRecord record = ArrayRecord.of(array);
+    lock.lockInterruptibly();
+    try {
+      Stored previous = known.get(name);
+      if (previous != null) {
+        checkReplaceable(previous.record(), record);
+      }
+      store.update(
+          name,
+          current -> {
+            if (current.isPresent()) {
+              checkReplaceable(decode(name, current.get()), record);
+            }
+            return VersionedJson.encode(record);
+          });
+      if (previous != null && !previous.store().equals(store)) {
+        change(previous, ArrayRecord::asForgotten); // The array has become shared, or local.
+      }
+      known.put(name, new Stored(record, store));
+      outdated.set(true);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private static void checkReplaceable(ArrayRecord current, ArrayRecord next) throws IOException {
+    if (!current.forgotten() && !current.uuid().equals(next.uuid())) {
+      throw ArrayException.failed(
+          "another array is remembered as %1$s; use another name, or first run mirrorctl stop %1$s --forget"
+              .formatted(next.name()));
+    }
+  }
+
+  /** Stops an array here and withdraws its record, which stops it on the other nodes too. */
+  public void forget(String name) throws IOException, InterruptedException {
+    lock.lockInterruptibly();
+    try {
+      Stored stored = known.get(name);
+      if (stored == null) {
+        stopper.stop(name);
+        return;
+      }
+      Optional<String> host = arrays.runs(name) ? arrays.attachedBy(name) : Optional.empty();
+      if (host.isPresent()) {
+        throw ArrayException.refused(
+            "%1$s is attached on %2$s; first run mirrorctl detach %1$s --forget there"
+                .formatted(name, host.get()));
+      }
+      stopIfPresent(name);
+      change(stored, ArrayRecord::asForgotten);
+      known.remove(name);
+      outdated.set(true);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void stopIfPresent(String name) throws IOException {
+    if (arrays.runs(name)
+        || scans.absent().stream().anyMatch(array -> array.array().equals(name))) {
+      stopper.stop(name);
+    }
+  }
+
+  private void reconcile(BooleanSupplier cancelled) {
+    if (closed || !lock.tryLock()) {
+      return;
+    }
+    try {
+      if (shared.isPresent()) {
+        shared.get().watch(() -> outdated.set(true));
+      }
+      if (outdated.getAndSet(false)) {
+        apply(load(), cancelled);
+      }
+      recordMembers();
+    } catch (IOException e) {
+      outdated.set(true);
+      LOG.log(Level.DEBUG, "cannot update the remembered arrays; will retry", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private Collection<Stored> load() throws IOException {
+    Map<String, Stored> all = new TreeMap<>();
+    for (RecordStore store : Stream.concat(local.stream(), shared.stream()).toList()) {
+      store
+          .readAll()
+          .forEach((name, text) -> {
+            try {
+              all.merge(
+                  name,
+                  new Stored(decode(name, text), store),
+                  (own, clusters) -> own.record().forgotten() ? clusters : own);
+            } catch (IOException e) {
+              LOG.log(
+                  Level.WARNING, "{0}; start the array with mirrorctl assemble", e.getMessage());
+            }
+          });
+    }
+    return all.values();
+  }
+
+  private void apply(Collection<Stored> records, BooleanSupplier cancelled)
+      throws InterruptedException {
+    List<WantedArray> added = new ArrayList<>();
+    for (Stored stored : records) {
+      ArrayRecord record = stored.record();
+      Stored previous =
+          record.forgotten() ? known.remove(record.name()) : known.put(record.name(), stored);
+      boolean unchanged =
+          previous != null && !record.forgotten() && previous.record().uuid().equals(record.uuid());
+      if (unchanged || configured.contains(record.name())) {
+        continue;
+      }
+      if (previous != null) {
+        stopForgotten(previous.record());
+      }
+      if (!record.forgotten()) {
+        added.add(record.wanted());
+      }
+    }
+    search.setRememberedDisks(
+        known.values().stream().flatMap(stored -> stored.record().disks().stream()).toList());
+    scans.adopt(added, cancelled);
+  }
+
+  private void stopForgotten(ArrayRecord record) {
+    try {
+      if (!arrays.runs(record.name()) || arrays.find(record.name()).uuid().equals(record.uuid())) {
+        stopIfPresent(record.name());
+      }
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0} was forgotten, but keeps running on this node: {1}",
+          record.name(),
+          e.getMessage());
+    }
+  }
+
+  private void recordMembers() throws IOException {
+    for (NodeArray array : arrays.all()) {
+      Stored stored = known.get(array.name());
+      if (stored == null) {
+        continue;
+      }
+      var members = new Members(array.usedDisks(), array.status().degraded());
+      if (!members.equals(recorded.get(array.name()))) {
+        change(stored, record -> record.withDisksOf(array));
+        recorded.put(array.name(), members);
+        outdated.set(true);
+      }
+    }
+  }
+
+  private static void change(Stored stored, UnaryOperator<ArrayRecord> change) throws IOException {
+    String name = stored.record().name();
+    stored
+        .store()
+        .update(
+            name,
+            current ->
+                VersionedJson.encode(
+                    change.apply(
+                        current.isPresent() ? decode(name, current.get()) : stored.record())));
+  }
+
+  private static ArrayRecord decode(String name, String text) throws IOException {
+    try {
+      return VersionedJson.decode(text, ArrayRecord.class);
+    } catch (IOException e) {
+      throw new IOException(
+          "cannot read the record of the remembered array %s: %s".formatted(name, e.getMessage()),
+          e);
+    }
+  }
+
+  @Override
+  public void close() {
+    closed = true;
+    Future<?> running = poll;
+    if (running != null) {
+      running.cancel(false);
+    }
+  }
+}
