@@ -1,27 +1,25 @@
 package io.mirrorctl.cli.attach;
 
+import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.Serving;
-import io.mirrorctl.cli.command.base.WaitingNotes;
+import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Consumer;
 import java.util.stream.Stream;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
@@ -40,7 +38,8 @@ import picocli.CommandLine.Parameters;
           + " attachments; nodes and disk servers on this host need the same value."
     })
 public final class AttachCommand extends DiskSubcommand {
-  private static final Duration TRY_AGAIN = Duration.ofSeconds(1);
+  private static final ImmutableSet<String> NOT_FOR_THE_SERVICE =
+      ImmutableSet.of("at", "at-boot", "mkfs", "mount-options", "wait");
 
   @Parameters(paramLabel = "NAME", arity = "0..1", description = "The array.")
   private Optional<String> name;
@@ -54,14 +53,29 @@ public final class AttachCommand extends DiskSubcommand {
       description =
           "The NBD address of a node that serves the array: host:port, unix:PATH, or a URL"
               + " such as nbds://host. Repeat this option to list several nodes. Default: the node"
-              + " at --socket.")
+              + " at --socket and, for a shared array, the other nodes of its cluster.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
       names = "--at",
       paramLabel = "DIR",
-      description = "Mount the array's file system on this empty directory.")
+      description = "Mount the array's file system on this empty or new directory.")
   private Optional<Path> at;
+
+  @Option(
+      names = "--mkfs",
+      paramLabel = "TYPE",
+      description =
+          "Create a file system, such as ext4, if the array is blank. An existing file system"
+              + " of this type is kept. Any other content is refused with exit status 4.")
+  private Optional<String> mkfs;
+
+  @Option(
+      names = "--at-boot",
+      description =
+          "Install systemd units that attach and mount the array now and at every boot."
+              + " detach --forget removes them.")
+  private boolean atBoot;
 
   @Option(
       names = {"-o", "--mount-options"},
@@ -82,7 +96,7 @@ public final class AttachCommand extends DiskSubcommand {
       description =
           "Run until SIGTERM, then unmount and detach the array. When the device is"
               + " available, print one line: ready name=... device=..., followed by at=... if --at"
-              + " is given.")
+              + " is given. SIGHUP switches to the installed version without unmounting.")
   private boolean foreground;
 
   @Option(
@@ -106,16 +120,41 @@ public final class AttachCommand extends DiskSubcommand {
       return ExitCode.DONE;
     }
     String array = array(name.orElseThrow(() -> usage("Missing required parameter: 'NAME'")));
-    Optional<Path> directory = at.map(path -> path.toAbsolutePath().normalize());
+    if (foreground && (mkfs.isPresent() || atBoot)) {
+      throw usage("--foreground cannot be combined with --mkfs or --at-boot");
+    }
+    Optional<FileSystemCreation> fileSystem = parsed(() -> mkfs.map(FileSystemCreation::new));
+    Optional<Path> directory =
+        at.isPresent() ? Optional.of(at.get().toFile().getCanonicalFile().toPath()) : at;
+    Consumer<String> notes = text -> console.note("%s: %s", array, text);
+    var boot = new BootMount(HostSystem.local(), array);
+    Optional<BootMount.Plan> plan =
+        atBoot
+            ? Optional.of(
+                parsed(() -> boot.plan(serviceOptions(), directory, mountOptions.orElse(""))))
+            : Optional.empty();
+    if (plan.isPresent() && boot.check(plan.get()) && boot.isRunning()) {
+      boot.install(plan.get(), notes);
+      return printAttached(array, directory, console);
+    }
     Attachment.checkFree(array, directory);
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
     HostDisk disk = via.isPresent() ? via.get().checked() : HostDisk.best();
-    List<NbdUri> nodes = nodes(array, console);
+    NodeDiscovery found = nodes(array, console);
+    if (directory.isPresent()) {
+      Files.createDirectories(directory.get());
+    }
     var request =
         new Attachment.Request(
-            array, nodes, diskTls(), disk, directory, mountOptions.orElse(""), patient);
+            array,
+            found.nodes(),
+            found.tls(),
+            disk,
+            mkfs.isPresent() ? Optional.empty() : directory,
+            mountOptions.orElse(""),
+            patient);
     if (foreground) {
       Attachment attachment =
           Attachment.start(
@@ -123,7 +162,36 @@ public final class AttachCommand extends DiskSubcommand {
       Serving.serve(attachment.readyLine(), console);
       return ExitCode.DONE;
     }
-    AttachmentProcess.start(request, said -> console.note("%s: %s", array, said));
+    // With --at-boot this is a trial, which reports errors that the service would retry forever.
+    AttachmentProcess.start(request, notes);
+    boolean keep = false;
+    try {
+      if (fileSystem.isPresent()) {
+        Path device = AttachedArray.find(array).orElseThrow().device().orElseThrow();
+        fileSystem.get().apply(array, device, notes);
+        if (directory.isPresent()) {
+          HostProgram.run(
+              "mount",
+              "-o",
+              mountOptions.orElse("defaults"),
+              device.toString(),
+              directory.get().toString());
+        }
+      }
+      keep = !atBoot;
+    } finally {
+      if (!keep) {
+        AttachedArray.find(array).orElseThrow().detach(false, notes, Env.system());
+      }
+    }
+    if (plan.isPresent()) {
+      boot.install(plan.get(), notes);
+    }
+    return printAttached(array, directory, console);
+  }
+
+  private static ExitCode printAttached(String array, Optional<Path> directory, Console console)
+      throws IOException {
     AttachedArray attached = AttachedArray.find(array).orElseThrow();
     console.print(
         report(attached)
@@ -146,11 +214,13 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   private static void checkMountPoint(Path directory) throws IOException {
+    if (Files.notExists(directory)) {
+      return;
+    }
     if (!Files.isDirectory(directory)) {
       throw new CommandException(
           ExitCode.FAILED,
-          "--at %s: there is no such directory; make it with mkdir -p %s"
-              .formatted(directory, ShellWord.of(directory.toString())));
+          "--at %s: this is not a directory; name an empty or new one".formatted(directory));
     }
     try (Stream<Path> entries = Files.list(directory)) {
       if (entries.findAny().isPresent()) {
@@ -162,62 +232,39 @@ public final class AttachCommand extends DiskSubcommand {
     }
   }
 
-  /** Where the array is, by each node. */
-  private List<NbdUri> nodes(String array, Console console)
+  @Override
+  protected NodeClient node() {
+    return new NodeClient(socket.orElseGet(ControlSocket::ofNode).toAbsolutePath());
+  }
+
+  private NodeDiscovery nodes(String array, Console console)
       throws IOException, InterruptedException {
-    List<String> addresses = nbd.isEmpty() ? ofThisHost(array, console) : nbd;
+    NbdClientTls tls = diskTls();
+    if (nbd.isEmpty()) {
+      NodeDiscovery found = NodeDiscovery.run(this::node, array, patient, console);
+      return tls.equals(NbdClientTls.DEFAULT) ? found : new NodeDiscovery(found.nodes(), tls);
+    }
     try {
-      return addresses.stream().map(address -> node(address, array)).toList();
+      return new NodeDiscovery(
+          nbd.stream().map(address -> NodeDiscovery.uri(address, array)).toList(), tls);
     } catch (IllegalArgumentException e) {
       throw usage("--nbd: %s", e.getMessage());
     }
   }
 
-  /** The NBD addresses of the node at --socket. */
-  private List<String> ofThisHost(String array, Console console)
-      throws IOException, InterruptedException {
-    boolean noted = false;
-    while (true) {
-      var node = new NodeClient(socket.orElseGet(ControlSocket::ofNode).toAbsolutePath());
-      try (var _ = WaitingNotes.with(console, node)) { // it answers when it has started
-        List<String> addresses = node.ask(new NodeRequest.NbdAddresses());
-        if (addresses.isEmpty()) {
-          throw new CommandException(
-              ExitCode.FAILED,
-              "the node serves no arrays over NBD; start it with --nbd, or name another one's address"
-                  + " with --nbd");
-        }
-        return addresses;
-      } catch (CommandException e) {
-        if (e.code() != ExitCode.NO_NODE) {
-          throw e;
-        }
-        String advice = e.getMessage() + ", or the address of a node with --nbd";
-        if (!patient) {
-          throw new CommandException(e.code(), advice, e);
-        }
-        if (!noted) {
-          console.note("%s: waits for a node: %s", array, advice);
-          noted = true;
-        }
-      }
-      Env.system().sleep(TRY_AGAIN);
-    }
-  }
-
-  private static NbdUri node(String address, String array) {
-    if (!NbdUri.looksLike(address)) {
-      return new NbdUri(false, reachable(Endpoint.parse(address)), array, Optional.empty());
-    }
-    NbdUri uri = NbdUri.parse(address);
-    return new NbdUri(uri.tls(), uri.address(), array, uri.tlsHostname());
-  }
-
-  /** A node that listens at every address does so at this host's own. */
-  private static Endpoint reachable(Endpoint address) {
-    return address instanceof Endpoint.Tcp(String host, int port) && host.isEmpty()
-        ? new Endpoint.Tcp("localhost", port)
-        : address;
+  /**
+   * Returns the given options that the service needs in order to attach the array in the same way.
+   */
+  private List<String> serviceOptions() {
+    List<String> options = new ArrayList<>();
+    NodeFile.keysOf(spec().commandLine().getParseResult())
+        .forEach((key, value) -> {
+          if (!NOT_FOR_THE_SERVICE.contains(key)) {
+            List<?> values = value instanceof List<?> several ? several : List.of(value);
+            values.forEach(one -> options.add("--" + key + "=" + one));
+          }
+        });
+    return options;
   }
 
   private Report list() throws IOException {
@@ -234,13 +281,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   private static Report.Builder report(AttachedArray attached) throws IOException {
     String device = attached.device().map(Path::toString).orElse(null);
-    String state =
-        !attached.isServed()
-            ? "its process has ended; detach it"
-            : !attached.trouble().isEmpty()
-                ? (attached.trouble().contains(AttachLock.FOR_GOOD) ? "fails: " : "waits: ")
-                    + attached.trouble()
-                : device == null ? "is being detached" : "ok";
+    String state = attached.stateText();
     List<String> mounts = attached.mounts().stream().map(Path::toString).toList();
     return Report.builder()
         .field("name", "Name", attached.name())

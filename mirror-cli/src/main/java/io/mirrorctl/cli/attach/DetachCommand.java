@@ -1,12 +1,15 @@
 package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
+import java.util.Optional;
+import java.util.function.Consumer;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
@@ -23,17 +26,32 @@ public final class DetachCommand extends Subcommand {
               + " not been written back is lost.")
   private boolean force;
 
+  @Option(
+      names = "--forget",
+      description = "Also reverse attach --at-boot, so that the array stays detached.")
+  private boolean forget;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     AttachedArray.requireRoot();
-    AttachedArray attached =
-        AttachedArray.find(name)
-            .orElseThrow(() ->
-                new CommandException(
-                    ExitCode.FAILED,
-                    name
-                        + ": this host has not attached it; mirrorctl attach --list shows what it has"));
-    attached.detach(force, said -> console.note("%s: %s", name, said), Env.system());
+    Consumer<String> notes = text -> console.note("%s: %s", name, text);
+    var boot = new BootMount(HostSystem.local(), array(name));
+    boolean removesUnits = forget && boot.exists();
+    Optional<AttachedArray> attached = AttachedArray.find(name);
+    if (attached.isPresent()) {
+      attached.get().detach(force, notes, Env.system());
+    } else if (!removesUnits) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          name + ": this host has not attached it; mirrorctl attach --list shows what it has");
+    }
+    if (removesUnits) {
+      boot.remove(notes);
+    } else if (boot.isEnabled()) {
+      console.note(
+          "%1$s is attached again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",
+          name);
+    }
     console.print(
         Report.builder()
             .data("name", name)

@@ -24,10 +24,12 @@ import io.mirrorctl.cli.command.iscsi.TargetCommand;
 import io.mirrorctl.cli.command.server.ConfigCommand;
 import io.mirrorctl.cli.command.server.NodeCommand;
 import io.mirrorctl.cli.command.server.ServeDiskCommand;
+import io.mirrorctl.cli.command.server.ZooKeeperCommand;
 import io.mirrorctl.cli.command.watch.LocksCommand;
 import io.mirrorctl.cli.command.watch.MonitorCommand;
 import io.mirrorctl.cli.command.watch.WhyCommand;
 import io.mirrorctl.cli.demo.DemoCommand;
+import io.mirrorctl.cli.setup.SetupCommand;
 import io.mirrorctl.cli.simulate.SimulateCommand;
 import io.mirrorctl.cli.soak.SoakCommand;
 import java.util.Arrays;
@@ -67,9 +69,11 @@ enum CommandGroup {
       ZeroSuperblockCommand.class),
   SERVERS(
       "Servers",
+      SetupCommand.class,
       NodeCommand.class,
       ConfigCommand.class,
       ServeDiskCommand.class,
+      ZooKeeperCommand.class,
       TargetCommand.class,
       HaCommand.class),
   CLUSTER(

@@ -8,6 +8,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
+import java.util.Optional;
 import java.util.OptionalLong;
 import picocli.CommandLine.ArgGroup;
 import picocli.CommandLine.Command;
@@ -135,11 +136,25 @@ public final class ArrayCommands {
         "Its NBD clients are disconnected, and its disks are closed."
       })
   public static final class Stop extends ArraySubcommand {
+    @Option(
+        names = "--forget",
+        description =
+            "Reverse create --start or assemble --remember: stop the array on all nodes, and do"
+                + " not start it automatically again. Its data is not changed.")
+    private boolean forget;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       String name = array();
-      var _ = ask(console, new NodeRequest.Stop(name));
+      var _ = ask(console, forget ? new NodeRequest.Forget(name) : new NodeRequest.Stop(name));
+      Optional<NodeRequest.Autostart.Names> autostart = askIfKnown(new NodeRequest.Autostart());
+      if (autostart.isPresent() && autostart.get().configured().contains(name)) {
+        console.note("%s starts again with the node, whose configuration lists it", name);
+      } else if (autostart.isPresent() && autostart.get().remembered().contains(name)) {
+        console.note(
+            "%1$s starts again with the node; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",
+            name);
+      }
       console.print(
           Report.builder()
               .data("name", name)

@@ -4,6 +4,7 @@ import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanResult;
 import java.io.IOException;
@@ -19,6 +20,7 @@ import picocli.CommandLine.Parameters;
     description = "Start an array; it becomes an NBD export of the same name.",
     customSynopsis = {
       "mirrorctl assemble NAME DISK... [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
+      "       mirrorctl assemble NAME [DISK...] --remember [--socket PATH]",
       "       mirrorctl assemble --scan [--socket PATH]"
     })
 public final class AssembleCommand extends NodeSubcommand {
@@ -68,22 +70,38 @@ public final class AssembleCommand extends NodeSubcommand {
               + " members; the same on all nodes. Costs time where nodes take turns.")
   private boolean coherent;
 
+  @Option(
+      names = "--remember",
+      description =
+          "Also start the array after a reboot and, if it is shared, on all other nodes. Omit"
+              + " the disks if the array is already running. stop --forget reverses this.")
+  private boolean remember;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (scan) {
       return scan(console);
     }
-    if (name.isEmpty() || disks.isEmpty()) {
+    if (name.isEmpty() || (disks.isEmpty() && !remember)) {
       throw usage("Missing required parameters: NAME and DISK..., or --scan");
     }
-    var request =
-        new NodeRequest.Assemble(
-            array(name.get()), distinctDisks(disks), run, readOnly, force, coherent);
-    return ArrayReport.outcome(console, ask(console, request), null);
+    if (disks.isEmpty() && (run || readOnly || force || coherent)) {
+      throw usage("--run, --readonly, --force and --coherent require DISK...");
+    }
+    String array = array(name.get());
+    NodeRequest<ArrayDetail> request =
+        disks.isEmpty()
+            ? new NodeRequest.Detail(array)
+            : new NodeRequest.Assemble(array, distinctDisks(disks), run, readOnly, force, coherent);
+    ArrayDetail detail = ask(console, request);
+    if (remember) {
+      var _ = ask(console, new NodeRequest.Remember(array));
+    }
+    return ArrayReport.outcome(console, detail, null);
   }
 
   private ExitCode scan(Console console) throws IOException, InterruptedException {
-    if (name.isPresent() || run || readOnly || force || coherent) {
+    if (name.isPresent() || remember || run || readOnly || force || coherent) {
       throw usage(
           "--scan takes no array and none of its options; they stand in the node's configuration file");
     }

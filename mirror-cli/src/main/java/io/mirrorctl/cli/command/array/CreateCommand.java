@@ -7,7 +7,10 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.MdadmExclusion;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.BlockDevice;
@@ -16,13 +19,13 @@ import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.SetName;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
 import io.mirrorctl.node.daemon.disks.SharedView;
 import java.io.IOException;
@@ -32,6 +35,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
@@ -43,7 +47,7 @@ import picocli.CommandLine.Parameters;
     description = {
       "Create a RAID1 array.",
       "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
-      "The array is not started. Its members are synchronized when it is first"
+      "Only --start starts the array. Its members are synchronized when it is first"
           + " assembled, unless you specify --assume-clean."
     },
     footer = {
@@ -71,7 +75,8 @@ public final class CreateCommand extends DiskSubcommand {
       arity = "1..*",
       paramLabel = "DISK",
       description =
-          "The members, in role order: files, block devices or NBD URLs. The word missing"
+          "The members, in role order: files, block devices, NBD URLs, or HOST:DISK for a"
+              + " disk that setup has exported. The word missing"
               + " reserves a role for a disk that you add later.")
   private List<String> disks;
 
@@ -86,7 +91,7 @@ public final class CreateCommand extends DiskSubcommand {
       paramLabel = "N",
       description =
           "The maximum number of nodes that can use the array concurrently, from 2 to 256."
-              + " Each node needs one bitmap slot. Default: 4.")
+              + " Each node needs one bitmap slot. Default: 4, or at least 8 with --start.")
   private Integer nodes;
 
   @Option(
@@ -175,6 +180,19 @@ public final class CreateCommand extends DiskSubcommand {
       description = "Run all checks and print the plan without writing anything.")
   private boolean dryRun;
 
+  @Option(
+      names = "--start",
+      description =
+          "Start the array on the local node, now and after a reboot. If the node is in a"
+              + " cluster, the array is clustered and all nodes start it.")
+  private boolean start;
+
+  @Option(
+      names = "--socket",
+      paramLabel = "PATH",
+      description = "The node's control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
+  private Optional<Path> socket;
+
   /** The kinds as users write them. */
   enum Bitmap {
     clustered(BitmapKind.CLUSTERED),
@@ -196,7 +214,10 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   @Override
-  protected ExitCode run(Console console) throws IOException {
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    Optional<NewArrayStart> starter =
+        start ? Optional.of(NewArrayStart.prepare(node(), array(name), console)) : Optional.empty();
+    starter.ifPresent(this::adoptCluster);
     BitmapKind kind = bitmapKind();
     checkSizes(kind);
     checkChecksums(kind);
@@ -214,6 +235,8 @@ public final class CreateCommand extends DiskSubcommand {
         throw usage("--write-mostly %s: name one of the members", writeMostly.get(i));
       }
     }
+    Report report;
+    UUID uuid;
     try (OpenDisks open = OpenDisks.toOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
@@ -242,21 +265,55 @@ public final class CreateCommand extends DiskSubcommand {
       if (!dryRun) {
         plan.overwrite();
       }
-      console.print(CreationReport.of(name, request, plan, !dryRun));
-      if (disks.size() == 1) {
-        console.note("an array of one member survives no failure until it gets a second");
-      } else if (members.size() == 1) {
-        console.note(
-            "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellWord.of(name));
-      }
-      if (!dryRun
-          && kind != BitmapKind.CLUSTERED
-          && all.stream().anyMatch(CreateCommand::isBlockDevice)) {
-        console.note(
-            "Linux starts this array by itself at boot; to prevent that, run update-initramfs -u after adding this line to /etc/mdadm/mdadm.conf: ARRAY <ignore> UUID=%s",
-            MdUuid.format(plan.setUuid()));
-      }
-      return ExitCode.DONE;
+      report = CreationReport.of(name, request, plan, !dryRun);
+      uuid = plan.setUuid();
+    }
+    if (!dryRun
+        && kind != BitmapKind.CLUSTERED
+        && all.stream().anyMatch(CreateCommand::isBlockDevice)) {
+      MdadmExclusion.apply(HostSystem.local(), uuid, start)
+          .ifPresent(note -> console.note("%s", note));
+    }
+    if (starter.isPresent() && !dryRun) {
+      starter.get().start(all, !vacant().isEmpty(), console);
+      report =
+          Report.builder()
+              .addAll(report)
+              .data("started", true)
+              .line(
+                  "%s: started%s, now and after a reboot"
+                      .formatted(name, kind == BitmapKind.CLUSTERED ? " on all nodes" : ""))
+              .build();
+    }
+    console.print(report);
+    if (disks.size() == 1) {
+      console.note("an array of one member survives no failure until it gets a second");
+    } else if (members.size() == 1) {
+      console.note(
+          "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellWord.of(name));
+    }
+    return ExitCode.DONE;
+  }
+
+  @Override
+  protected NodeClient node() {
+    return socket.map(path -> new NodeClient(path.toAbsolutePath())).orElseGet(super::node);
+  }
+
+  /**
+   * Makes the array a clustered one if the node is in a cluster, unless another bitmap was
+   * requested.
+   */
+  private void adoptCluster(NewArrayStart starter) {
+    Optional<String> ofNode = starter.topology().cluster();
+    if (cluster != null && !ofNode.equals(Optional.of(cluster))) {
+      throw usage(
+          "the node is not in cluster %s, so it could not start the array; omit --cluster or --start",
+          cluster);
+    }
+    if (ofNode.isPresent() && (bitmap == null || bitmap == Bitmap.clustered)) {
+      cluster = ofNode.get();
+      nodes = requireNonNullElse(nodes, starter.slots());
     }
   }
 

@@ -32,9 +32,18 @@ public abstract class DiskSubcommand extends Subcommand {
       description = "PEM file with the client certificate's private key (unencrypted PKCS#8).")
   private Optional<Path> key;
 
-  /** Opens disks with the certificates that were given. */
+  /**
+   * Opens disks with the given certificates, or with the local node's if a disk has a short name.
+   */
   protected final Disks disks() throws IOException {
-    return new Disks(diskTls());
+    NbdClientTls given = diskTls();
+    boolean usesAlias =
+        spec().positionalParameters().stream()
+            .filter(parameter -> !parameter.paramLabel().equals("NAME"))
+            .flatMap(parameter -> parameter.originalStringValues().stream())
+            .anyMatch(DiskAliases::isAlias);
+    return new Disks(
+        usesAlias && given.equals(NbdClientTls.DEFAULT) ? parsed(aliases()::tls) : given);
   }
 
   /**

@@ -25,7 +25,7 @@ public abstract class NodeSubcommand extends Subcommand {
               + " default socket is used.")
   private Optional<Path> socket;
 
-  /** The node. */
+  @Override
   protected final NodeClient node() {
     return new NodeClient(
         socket.map(path -> path.toAbsolutePath().normalize()).orElseGet(ControlSocket::ofNode));

@@ -5,6 +5,8 @@ import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNames;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -14,6 +16,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 import picocli.CommandLine;
 import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Option;
@@ -23,6 +26,8 @@ import picocli.CommandLine.Spec;
 /** A command below {@code mirrorctl}, or below one of its commands. */
 public abstract class Subcommand implements Callable<Integer> {
   @Spec private CommandSpec spec;
+
+  private @Nullable DiskAliases aliases;
 
   /** The command {@code mirrorctl}, as the commands below it know it. */
   public interface Root {
@@ -48,6 +53,18 @@ public abstract class Subcommand implements Callable<Integer> {
   /** The command as picocli knows it. */
   protected final CommandSpec spec() {
     return spec;
+  }
+
+  /** Returns the local node. Commands that have the option {@code --socket} override this. */
+  protected NodeClient node() {
+    return new NodeClient(ControlSocket.ofNode());
+  }
+
+  final DiskAliases aliases() {
+    if (aliases == null) {
+      aliases = new DiskAliases(this::node);
+    }
+    return aliases;
   }
 
   /** Does the work. */
@@ -87,7 +104,7 @@ public abstract class Subcommand implements Callable<Integer> {
 
   /** The disk as every command and node names it. */
   protected final String disk(String typed) {
-    return parsed(() -> Disks.name(typed));
+    return parsed(() -> Disks.name(aliases().resolve(typed)));
   }
 
   /** The disks as every command and node names them. */

@@ -1,0 +1,70 @@
+package io.mirrorctl.cli.command.base;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.common.base.Suppliers;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Topology;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.File;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
+
+/** Resolves the short names {@code NODE:EXPORT} of disk servers by asking the local node. */
+final class DiskAliases {
+  private static final Pattern ALIAS = Pattern.compile("[^/:]+:[^/:]+");
+
+  private final Supplier<Optional<Topology>> topology;
+
+  DiskAliases(Supplier<NodeClient> node) {
+    this.topology = Suppliers.memoize(() -> query(node.get()));
+  }
+
+  /** An existing file of the same name takes precedence. */
+  static boolean isAlias(String typed) {
+    return ALIAS.matcher(typed).matches() && !new File(typed).exists();
+  }
+
+  /**
+   * Returns the URL for a short name, and any other text unchanged.
+   *
+   * @throws IllegalArgumentException if the cluster has disk servers, but not this one
+   */
+  String resolve(String typed) {
+    Map<String, String> disks =
+        isAlias(typed) ? topology.get().map(Topology::disks).orElse(Map.of()) : Map.of();
+    checkArgument(
+        disks.isEmpty() || disks.containsKey(typed),
+        "%s is neither a file nor one of the cluster's disks, which are %s; to export a disk, run mirrorctl setup --disk DISK on its host",
+        typed,
+        String.join(", ", disks.keySet()));
+    return disks.getOrDefault(typed, typed);
+  }
+
+  /** Returns the certificates with which the local node opens its disks. */
+  NbdClientTls tls() {
+    return topology.get().map(Topology::clientTls).orElse(NbdClientTls.DEFAULT);
+  }
+
+  private static Optional<Topology> query(NodeClient node) {
+    try {
+      return Optional.of(node.ask(new NodeRequest.Discover()));
+    } catch (IOException e) {
+      if (e instanceof CommandException refusal
+          && (refusal.code() == ExitCode.NO_NODE || refusal.code() == ExitCode.USAGE)) {
+        return Optional.empty(); // There is no node, or it runs an earlier release.
+      }
+      throw new IllegalArgumentException(
+          "cannot look up the cluster's disks: " + e.getMessage(), e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return Optional.empty();
+    }
+  }
+}

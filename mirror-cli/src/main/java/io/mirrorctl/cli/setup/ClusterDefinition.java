@@ -1,0 +1,126 @@
+package io.mirrorctl.cli.setup;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Objects.requireNonNull;
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.format.SetName;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.cluster.ZooKeeperPlace;
+import io.mirrorctl.node.daemon.inventory.VersionedJson;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.stream.IntStream;
+
+/**
+ * The contents of the cluster file, which the operator copies to each joining host.
+ *
+ * @param revision increases with each change of the host list
+ * @param tls whether NBD connections use TLS. The cluster's own ZooKeeper always does.
+ * @param zookeeper the servers of an existing ensemble, if the cluster does not run its own
+ */
+record ClusterDefinition(
+    String name,
+    int revision,
+    boolean tls,
+    List<ClusterHost> hosts,
+    Optional<String> zookeeper,
+    CertificateAuthority authority) {
+  static final int VOTERS = 3;
+  private static final int MAX_HOSTS = 64;
+
+  ClusterDefinition {
+    checkArgument(
+        name.matches("[A-Za-z0-9][A-Za-z0-9._-]*"),
+        "the cluster name may contain only letters, digits and ._-, and must begin with a letter or digit");
+    Optional<String> objection = SetName.objectionToCluster(name);
+    checkArgument(objection.isEmpty(), "%s", objection.orElse(""));
+    hosts = List.copyOf(hosts);
+    requireNonNull(authority);
+    checkArgument(hosts.size() <= MAX_HOSTS, "a cluster can have at most %s hosts", MAX_HOSTS);
+    Set<String> seen = new HashSet<>();
+    for (ClusterHost host : hosts) {
+      checkArgument(seen.add(host.name()), "the host %s is listed twice", host.name());
+      checkArgument(seen.add(host.address()), "two hosts have the address %s", host.address());
+    }
+    zookeeper.ifPresent(servers -> {
+      var _ = ZooKeeperPlace.of(servers, Optional.empty()).cluster(name);
+    });
+  }
+
+  /** Reads a cluster file. */
+  static ClusterDefinition read(Path file) throws CommandException {
+    try {
+      var cluster =
+          VersionedJson.decode(new String(SmallFile.read(file), UTF_8), ClusterDefinition.class);
+      var _ = cluster.authority().certificate();
+      return cluster;
+    } catch (IOException e) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "cannot use %s as a cluster file: %s; copy /etc/mirrorctl/NAME.cluster from a host of the cluster"
+              .formatted(file, Failure.of(e).text()),
+          e);
+    }
+  }
+
+  String file() {
+    return "/etc/mirrorctl/" + name + ".cluster";
+  }
+
+  List<ClusterHost> voters() {
+    return hosts.stream()
+        .filter(ClusterHost::votes)
+        .sorted(Comparator.comparingInt(ClusterHost::serverId))
+        .toList();
+  }
+
+  Optional<ClusterHost> host(String hostName) {
+    return hosts.stream().filter(host -> host.name().equals(hostName)).findFirst();
+  }
+
+  /** Returns the host list in the syntax of {@code --hosts}. */
+  String hostList() {
+    return hosts.stream().map(host -> host.name() + "=" + host.address()).collect(joining(","));
+  }
+
+  /**
+   * Replaces the host list. Remaining hosts keep their ZooKeeper IDs, and each free ID goes to the
+   * first host that has none. The set of IDs never changes, so old and new majorities always
+   * overlap.
+   */
+  ClusterDefinition withHosts(List<ClusterHost> wanted) {
+    List<ClusterHost> next = new ArrayList<>(wanted);
+    next.replaceAll(host -> hosts.stream().filter(host::sameMachine).findFirst().orElse(host));
+    if (zookeeper.isEmpty()) {
+      checkArgument(
+          next.size() >= VOTERS,
+          "a cluster needs three hosts, because ZooKeeper must keep a majority when one fails;"
+              + " list a third host, which needs no disk and can join with --witness, or use an existing ensemble with --zookeeper");
+      var free = new TreeSet<Integer>(IntStream.rangeClosed(1, VOTERS).boxed().toList());
+      next.forEach(host -> free.remove(host.serverId()));
+      checkArgument(
+          hosts.isEmpty() || free.size() <= 1,
+          "replace only one of the ZooKeeper hosts (%s) at a time, or the cluster's state would be lost",
+          voters().stream().map(ClusterHost::name).collect(joining(", ")));
+      next.replaceAll(host ->
+          host.votes() || free.isEmpty()
+              ? host
+              : new ClusterHost(host.name(), host.address(), free.removeFirst()));
+    }
+    return next.size() == hosts.size() && next.containsAll(hosts)
+        ? this
+        : new ClusterDefinition(name, revision + 1, tls, next, zookeeper, authority);
+  }
+}

@@ -1,0 +1,261 @@
+package io.mirrorctl.cli.setup;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.base.Splitter;
+import com.google.common.collect.Iterables;
+import com.google.common.collect.ObjectArrays;
+import com.google.common.collect.Sets;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.DirectoryStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.Consumer;
+
+/**
+ * Brings the files and units of a host to the desired state. All conflicts are detected before the
+ * first change. The state is recorded before any service starts, so that repeating the command
+ * completes an interrupted run.
+ */
+final class Installer {
+  private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
+  private static final String START_TIMEOUT = "5m";
+
+  /**
+   * A step that is performed, or that a dry run would perform. The action "run" is left to the
+   * operator.
+   */
+  record Step(String action, String target) {}
+
+  private final HostSystem host;
+  private final Optional<SetupState> previous;
+  private final Map<String, String> generated;
+  private final boolean dryRun;
+  private final Consumer<Step> steps;
+
+  Installer(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
+    this.host = host;
+    this.previous = previous;
+    this.generated = previous.map(SetupState::files).orElse(Map.of());
+    this.dryRun = dryRun;
+    this.steps = steps;
+  }
+
+  /**
+   * Installs the settings.
+   *
+   * @param waitForNode whether the node can become ready now, which requires a ZooKeeper majority
+   */
+  void install(HostSettings settings, boolean waitForNode) throws IOException {
+    checkNoOtherNode();
+    var wanted = new ConfigurationFiles(settings);
+    Map<String, String> writes = new LinkedHashMap<>();
+    Set<String> restarts =
+        new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
+    for (Map.Entry<String, String> file : wanted.files().entrySet()) {
+      if (needsWrite(file.getKey(), file.getValue(), settings)) {
+        writes.put(file.getKey(), file.getValue());
+      }
+      if (writes.containsKey(file.getKey())
+          || !file.getValue().equals(generated.get(file.getKey()))) {
+        wanted.unitOf(file.getKey()).ifPresent(restarts::add);
+      }
+    }
+    removeExcept(wanted.units(), wanted.files().keySet());
+    if (!dryRun) {
+      write(
+          writes, new SetupState(settings, wanted.files(), wanted.units(), List.copyOf(restarts)));
+    }
+    writes.keySet().forEach(file -> steps.accept(new Step("write", file)));
+    if (!host.runsSystemd()) {
+      wanted.commands().forEach(command -> steps.accept(new Step("run", command)));
+      return;
+    }
+    for (String unit : wanted.units()) {
+      activate(
+          unit, restarts.remove(unit), waitForNode || !unit.equals(ConfigurationFiles.NODE_UNIT));
+      if (!dryRun) {
+        new SetupState(settings, wanted.files(), wanted.units(), List.copyOf(restarts)).save(host);
+      }
+    }
+  }
+
+  /** Disables all units and deletes the unedited files. Disks and the data of services are kept. */
+  void uninstall() throws IOException {
+    removeExcept(List.of(), Set.of());
+    if (!dryRun) {
+      SmallFile.delete(host.path(HostSystem.SETUP_STATE));
+    }
+  }
+
+  private void checkNoOtherNode() throws IOException {
+    if (previous.isPresent() || !Files.isDirectory(host.path(ENABLED_UNITS))) {
+      return;
+    }
+    try (DirectoryStream<Path> units =
+        Files.newDirectoryStream(host.path(ENABLED_UNITS), "mirrorctl@*.service")) {
+      Path unit = Iterables.getFirst(units, null);
+      if (unit != null) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "this host already has the manually configured node %1$s, which needs no setup; to replace it, first run systemctl disable --now %1$s"
+                .formatted(unit.getFileName()));
+      }
+    }
+  }
+
+  private boolean needsWrite(String file, String text, HostSettings settings) throws IOException {
+    Optional<String> current = host.read(file);
+    if (current.isEmpty()) {
+      return true;
+    }
+    if (current.get().equals(text)) {
+      return false;
+    }
+    if (current.get().equals(generated.get(file)) || isCopyOfClusterFile(file, settings)) {
+      return true;
+    }
+    if (!generated.containsKey(file)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s exists and was not written by setup; move it away, and repeat this command"
+              .formatted(file));
+    }
+    checkEditsCover(file, generated.get(file), text, current.get());
+    steps.accept(new Step("keep", file));
+    return false;
+  }
+
+  /** The operator may have copied the file to join directly to its final location. */
+  private boolean isCopyOfClusterFile(String file, HostSettings settings) throws IOException {
+    Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
+    if (cluster.isEmpty()) {
+      return false;
+    }
+    if (!ClusterDefinition.read(host.path(file)).authority().equals(cluster.get().authority())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s belongs to another cluster; join it with --join, or move the file away"
+              .formatted(file));
+    }
+    return true;
+  }
+
+  /**
+   * Accepts an edited file if the operator has already applied the pending change to it. Values are
+   * compared instead of lines, because the operator may have extended a list such as {@code allow}.
+   */
+  private static void checkEditsCover(String file, String before, String after, String edited)
+      throws CommandException {
+    Set<String> present = words(edited);
+    if (present.containsAll(Sets.difference(words(after), words(before)))
+        && Collections.disjoint(present, Sets.difference(words(before), words(after)))) {
+      return;
+    }
+    throw new CommandException(
+        ExitCode.PROTECTED,
+        "%s was edited, so nothing was changed; in that file, replace '%s' with '%s', and repeat this command"
+            .formatted(file, linesOnlyIn(before, after), linesOnlyIn(after, before)));
+  }
+
+  private static Set<String> words(String text) {
+    return Set.copyOf(
+        Splitter.onPattern("[\\s,=\"'\\[\\]\\\\]")
+            .omitEmptyStrings()
+            .splitToList(text.replaceAll("(?m)(^|\\s)#.*", "")));
+  }
+
+  private static String linesOnlyIn(String text, String other) {
+    return text.lines()
+        .filter(line -> other.lines().noneMatch(line::equals))
+        .collect(joining("' and '"));
+  }
+
+  /** Writes all files and the state, or restores the earlier files. */
+  private void write(Map<String, String> files, SetupState state) throws IOException {
+    Map<String, Optional<String>> replaced = new HashMap<>();
+    try {
+      if (previous.isEmpty()) {
+        replaced.put(HostSystem.SETUP_STATE, Optional.empty());
+        state.save(host); // After a crash, the next run must reuse the generated keys.
+      }
+      for (Map.Entry<String, String> file : files.entrySet()) {
+        Optional<String> old = host.read(file.getKey());
+        host.write(file.getKey(), file.getValue());
+        replaced.put(file.getKey(), old);
+      }
+      state.save(host);
+    } catch (IOException e) {
+      for (Map.Entry<String, Optional<String>> file : replaced.entrySet()) {
+        if (file.getValue().isPresent()) {
+          host.write(file.getKey(), file.getValue().get());
+        } else {
+          SmallFile.delete(host.path(file.getKey()));
+        }
+      }
+      throw e;
+    }
+  }
+
+  private void removeExcept(List<String> units, Set<String> files) throws IOException {
+    for (String unit : previous.map(SetupState::units).orElse(List.of()).reversed()) {
+      if (!units.contains(unit) && host.runsSystemd()) {
+        steps.accept(new Step("disable", unit));
+        systemctl("disable", "--now", unit);
+      }
+    }
+    for (String file : Sets.difference(generated.keySet(), files)) {
+      Optional<String> current = host.read(file);
+      if (current.isPresent()) {
+        boolean edited = !current.get().equals(generated.get(file));
+        steps.accept(new Step(edited ? "keep" : "delete", file));
+        if (!edited && !dryRun) {
+          SmallFile.delete(host.path(file));
+        }
+      }
+    }
+  }
+
+  private void activate(String unit, boolean changed, boolean wait) throws IOException {
+    try {
+      if (!host.succeeds("systemctl", "is-enabled", unit)) {
+        steps.accept(new Step("enable", unit));
+        systemctl("enable", unit);
+      }
+      boolean active = host.succeeds("systemctl", "is-active", unit);
+      if (changed || !active) {
+        steps.accept(new Step(active ? "restart" : "start", unit));
+        String verb = changed ? "restart" : "start";
+        systemctl(wait ? new String[] {verb, unit} : new String[] {verb, "--no-block", unit});
+      }
+    } catch (IOException e) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%1$s has not started: %2$s; find the reason with journalctl -u %1$s, and then repeat this command"
+              .formatted(unit, e.getMessage()),
+          e);
+    }
+  }
+
+  private void systemctl(String... arguments) throws IOException {
+    if (!dryRun) {
+      host.run(
+          ObjectArrays.concat(
+              new String[] {"timeout", "--verbose", START_TIMEOUT, "systemctl"},
+              arguments,
+              String.class));
+    }
+  }
+}

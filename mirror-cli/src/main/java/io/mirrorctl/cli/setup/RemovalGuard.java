@@ -1,0 +1,70 @@
+package io.mirrorctl.cli.setup;
+
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
+
+/** Refuses to remove services on which an array or a mount depends. */
+record RemovalGuard(HostSystem host, NodeClient node) {
+  void checkNoAttachments() throws IOException {
+    Optional<String> attached =
+        first("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
+    Optional<String> enabled =
+        first(
+                "/etc/systemd/system/multi-user.target.wants",
+                path -> path.getFileName().toString().startsWith("mirrorctl-attach@"))
+            .map(unit -> unit.substring(unit.indexOf('@') + 1, unit.lastIndexOf('.')));
+    Optional<String> array = attached.or(() -> enabled);
+    if (array.isPresent()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "this host attaches %1$s; first run mirrorctl detach %1$s --forget"
+              .formatted(array.get()));
+    }
+  }
+
+  private Optional<String> first(String directory, Predicate<Path> filter) throws IOException {
+    if (!Files.isDirectory(host.path(directory))) {
+      return Optional.empty();
+    }
+    try (Stream<Path> entries = Files.list(host.path(directory))) {
+      return entries.filter(filter).map(path -> path.getFileName().toString()).findFirst();
+    }
+  }
+
+  /** Checks that none of these disks is a working member of an array that the local node runs. */
+  void checkUnused(List<String> urls) throws IOException, InterruptedException {
+    if (urls.isEmpty() || !host.succeeds("systemctl", "is-active", ConfigurationFiles.NODE_UNIT)) {
+      return; // A node that still waits for ZooKeeper would never reply.
+    }
+    for (ArraySummary array : node.status()) {
+      for (ArrayDetail.Member member : members(array.name())) {
+        if (urls.contains(member.path()) && !member.state().equals("faulty")) {
+          throw new CommandException(
+              ExitCode.PROTECTED,
+              "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"
+                  .formatted(array.name(), member.path()));
+        }
+      }
+    }
+  }
+
+  private List<ArrayDetail.Member> members(String array) throws IOException, InterruptedException {
+    try {
+      return node.ask(new NodeRequest.Detail(array)).members();
+    } catch (CommandException e) {
+      return List.of(); // The array is not running.
+    }
+  }
+}

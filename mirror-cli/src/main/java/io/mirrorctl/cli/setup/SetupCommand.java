@@ -1,0 +1,211 @@
+package io.mirrorctl.cli.setup;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
+import picocli.CommandLine.Option;
+
+@Command(
+    name = "setup",
+    description = {
+      "Configure and start the services of this host.",
+      "Without options, a new host gets a standalone node. The command writes ordinary files to"
+          + " /etc/mirrorctl/ and enables systemd units. It can be repeated, restarts only services"
+          + " whose settings have changed, and never overwrites an edited file or a disk."
+    },
+    footer = {
+      "",
+      "Example: mirrorctl setup",
+      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --disk /dev/sdb",
+      "         mirrorctl setup --join lab.cluster --disk /dev/sdb"
+    })
+public final class SetupCommand extends Subcommand {
+  @Mixin private SetupOptions options;
+
+  @Option(
+      names = "--remove",
+      description =
+          "Stop and disable the services, and delete the unedited files that setup wrote."
+              + " Disks and the data in /var/lib/mirrorctl/ are kept.")
+  private boolean remove;
+
+  @Mixin private DryRunOption dryRun;
+
+  private final HostSystem host;
+  private final Network network;
+
+  SetupCommand() {
+    this(HostSystem.local(), new Network.Sockets());
+  }
+
+  SetupCommand(HostSystem host, Network network) {
+    this.host = host;
+    this.network = network;
+  }
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (!Files.isWritable(host.path("/etc"))) {
+      throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
+    }
+    List<Installer.Step> steps = new ArrayList<>();
+    List<String> summary;
+    try (var _ =
+        LockFile.take(host.path("/run/mirrorctl-setup"))
+            .orElseThrow(() ->
+                new IOException(
+                    "another setup is running on this host; wait until it has finished"))) {
+      Optional<SetupState> state = SetupState.load(host);
+      var installer =
+          new Installer(
+              host,
+              state,
+              dryRun.isGiven(),
+              step -> {
+                steps.add(step);
+                if (console.isForPeople()) {
+                  console.print(
+                      Report.builder()
+                          .line("%-8s%s".formatted(step.action(), step.target()))
+                          .build());
+                }
+              });
+      Optional<HostSettings> previous = state.map(SetupState::settings);
+      summary = remove ? uninstall(previous, installer) : install(previous, installer);
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+    boolean changed =
+        steps.stream().anyMatch(step -> !List.of("keep", "run").contains(step.action()));
+    var report =
+        Report.builder()
+            .data("dryRun", dryRun.isGiven())
+            .data("changed", changed)
+            .data(
+                "steps", steps.stream().map(step -> step.action() + " " + step.target()).toList());
+    if (dryRun.isGiven()) {
+      report.line("This was a dry run. Nothing was changed.");
+    } else if (!changed) {
+      report.line("Nothing needed to be changed.");
+    } else {
+      summary.forEach(report::line);
+    }
+    console.print(report.build());
+    return ExitCode.DONE;
+  }
+
+  @Override
+  protected NodeClient node() {
+    return new NodeClient(host.path("/run/mirrorctl/node.sock"));
+  }
+
+  private List<String> uninstall(Optional<HostSettings> previous, Installer installer)
+      throws IOException, InterruptedException {
+    checkArgument(
+        spec().mixins().get("options").options().stream()
+            .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
+        "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk");
+    if (previous.isPresent()) {
+      var guard = new RemovalGuard(host, node());
+      guard.checkNoAttachments();
+      guard.checkUnused(urlsExcept(previous.get(), List.of()));
+      installer.uninstall();
+    }
+    return List.of(
+        "The services are removed. The disks and the data in /var/lib/mirrorctl/ are unchanged.");
+  }
+
+  private List<String> install(Optional<HostSettings> previous, Installer installer)
+      throws IOException, InterruptedException {
+    HostSettings settings = new SetupPlanner(options, previous, network).plan(HostName.ours());
+    if (previous.isPresent()) {
+      new RemovalGuard(host, node()).checkUnused(urlsExcept(previous.get(), settings.disks()));
+    } else if (isNodeRunning()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "a manually configured node is running on this host; keep using it without setup, or stop it first");
+    }
+    boolean majority = hasMajority(settings);
+    installer.install(settings, majority);
+    return summary(settings, previous, majority);
+  }
+
+  private boolean isNodeRunning() {
+    try (var _ = SocketChannel.open(UnixDomainSocketAddress.of(node().socket()))) {
+      return true;
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  private static List<String> urlsExcept(HostSettings settings, List<HostSettings.Export> kept) {
+    return settings.disks().stream()
+        .filter(disk -> !kept.contains(disk))
+        .map(settings::url)
+        .toList();
+  }
+
+  private boolean hasMajority(HostSettings settings) {
+    List<ClusterHost> voters = settings.cluster().map(ClusterDefinition::voters).orElse(List.of());
+    return voters.isEmpty()
+        || voters.stream()
+                .filter(voter ->
+                    voter.equals(settings.self())
+                        || network.responds(voter.address(), ClusterHost.ZOOKEEPER_PORT))
+                .count()
+            > voters.size() / 2;
+  }
+
+  private List<String> summary(
+      HostSettings settings, Optional<HostSettings> previous, boolean majority) {
+    List<String> lines = new ArrayList<>();
+    if (!host.runsSystemd()) {
+      lines.add(
+          "systemd is not running. Have your init system run the commands above, in that order.");
+    } else {
+      lines.add(
+          settings.name()
+              + (majority
+                  ? " is ready."
+                  : " becomes ready when two of the three ZooKeeper hosts are running."));
+    }
+    settings
+        .disks()
+        .forEach(disk ->
+            lines.add(
+                "The disk %s is exported as %s:%s."
+                    .formatted(disk.path(), settings.name(), disk.name())));
+    Optional<ClusterDefinition> before = previous.flatMap(HostSettings::cluster);
+    if (options.cluster.isPresent() && before.isEmpty()) {
+      lines.add(
+          "Copy the secret file %s to each other host, and run there, with --disk for each of its disks:"
+              .formatted(settings.cluster().orElseThrow().file()));
+      lines.add("  mirrorctl setup --join %s.cluster".formatted(options.cluster.get()));
+    } else if (!options.hosts.isEmpty() && !before.equals(settings.cluster())) {
+      lines.add("On each host that still has the old host list, one at a time, run:");
+      lines.add(
+          "  mirrorctl setup --hosts %s".formatted(settings.cluster().orElseThrow().hostList()));
+    } else if (previous.isEmpty() && !settings.witness()) {
+      lines.add("To create an array, run:");
+      lines.add("  mirrorctl create NAME DISK DISK --checksums --start");
+    }
+    return lines;
+  }
+}

@@ -1,0 +1,271 @@
+package io.mirrorctl.cli.setup;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.common.base.Splitter;
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.Disks;
+import io.mirrorctl.node.daemon.disks.OpenDisks;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * Validates the options of {@code setup} against the host, and computes the desired settings. It
+ * changes nothing. Invalid options cause an {@link IllegalArgumentException}.
+ *
+ * @param previous the settings of the last run
+ */
+record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Network network) {
+  HostSettings plan(String hostName) throws IOException {
+    checkArgument(
+        options.cluster.isEmpty() || options.join.isEmpty(),
+        "use --cluster on the first host and --join on the others, but not both");
+    Optional<ClusterDefinition> known = knownCluster();
+    if (known.isEmpty() && options.cluster.isEmpty()) {
+      checkArgument(
+          options.disks.isEmpty() && options.removedDisks.isEmpty(),
+          "only a cluster exports disks; add --cluster or --join, or on a single host, pass the disks to the create command");
+      checkArgument(
+          options.hosts.isEmpty()
+              && !options.tls
+              && !options.witness
+              && options.zookeeper.isEmpty(),
+          "this host is not in a cluster; add --cluster NAME or --join FILE");
+      return previous.orElse(
+          new HostSettings(
+              hostName.isEmpty() ? "node" : hostName, Optional.empty(), "", false, List.of()));
+    }
+    ClusterDefinition cluster = known.isPresent() ? update(known.get()) : create();
+    ClusterHost self = findSelf(cluster);
+    boolean witness = options.witness || previous.filter(HostSettings::witness).isPresent();
+    List<HostSettings.Export> disks = disks(self);
+    checkArgument(
+        !witness || (self.votes() && disks.isEmpty()),
+        "a witness must be one of the three ZooKeeper hosts, and cannot export disks");
+    checkArgument(
+        previous.isEmpty() || previous.get().witness() == witness,
+        "this host runs a node; to make it a witness, first run mirrorctl setup --remove");
+    String identity = previous.map(HostSettings::identity).orElse("");
+    var settings =
+        new HostSettings(
+            self.name(),
+            Optional.of(cluster),
+            identity.isEmpty() ? cluster.authority().issue(self) : identity,
+            witness,
+            disks);
+    for (int port :
+        Sets.difference(settings.ports(), previous.map(HostSettings::ports).orElse(Set.of()))) {
+      if (!network.isFree(self.address(), port)) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "another program listens on %s; find it with ss -ltnp, and stop it"
+                .formatted(self.endpoint(port)));
+      }
+    }
+    return settings;
+  }
+
+  /** Returns the later of this host's definition and the one in the file to join. */
+  private Optional<ClusterDefinition> knownCluster() throws IOException {
+    Optional<ClusterDefinition> own = previous.flatMap(HostSettings::cluster);
+    if (options.join.isEmpty()) {
+      return own;
+    }
+    ClusterDefinition given = ClusterDefinition.read(options.join.get());
+    if (own.isEmpty()) {
+      return Optional.of(given);
+    }
+    checkSameCluster(own.get().authority().equals(given.authority()), own.get());
+    checkArgument(
+        given.revision() != own.get().revision()
+            || Set.copyOf(given.hosts()).equals(Set.copyOf(own.get().hosts())),
+        "the file lists the hosts %s, but this host has %s; pass the correct list with --hosts instead of --join",
+        given.hostList(),
+        own.get().hostList());
+    return given.revision() > own.get().revision() ? Optional.of(given) : own;
+  }
+
+  private static void checkSameCluster(boolean same, ClusterDefinition own) {
+    checkArgument(
+        same,
+        "this host belongs to a different cluster, named %s; to leave it, run mirrorctl setup --remove",
+        own.name());
+  }
+
+  private ClusterDefinition create() throws IOException {
+    checkArgument(
+        !options.hosts.isEmpty(), "--cluster requires --hosts, for example --hosts h1,h2,h3");
+    checkArgument(
+        !options.tls || options.zookeeper.isEmpty(),
+        "--tls cannot encrypt connections to an existing ZooKeeper ensemble, which has its own certificates; omit one of the two options");
+    List<ClusterHost> hosts = parseHosts(List.of());
+    var cluster =
+        new ClusterDefinition(
+                options.cluster.orElseThrow(),
+                0,
+                options.tls,
+                List.of(),
+                options.zookeeper,
+                CertificateAuthority.create())
+            .withHosts(hosts);
+    ClusterHost self = findSelf(cluster);
+    for (ClusterHost host : cluster.hosts()) {
+      checkArgument(
+          host.equals(self) || !isRunning(host),
+          "%s is already set up; to join its cluster, copy %s from there and run mirrorctl setup --join FILE",
+          host.name(),
+          cluster.file());
+    }
+    return cluster;
+  }
+
+  private ClusterDefinition update(ClusterDefinition current) throws IOException {
+    checkSameCluster(options.cluster.orElse(current.name()).equals(current.name()), current);
+    checkArgument(
+        (!options.tls || current.tls())
+            && (options.zookeeper.isEmpty() || options.zookeeper.equals(current.zookeeper())),
+        "--tls and --zookeeper can be chosen only when a cluster is created, and %s already exists",
+        current.name());
+    if (options.hosts.isEmpty()) {
+      return current;
+    }
+    ClusterDefinition next = current.withHosts(parseHosts(current.hosts()));
+    for (ClusterHost old : current.hosts()) {
+      if (next.hosts().stream().noneMatch(host -> host.address().equals(old.address()))
+          && isRunning(old)) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "--hosts omits %s, which is still running at %s; list it, or first run mirrorctl setup --remove there"
+                .formatted(old.name(), old.address()));
+      }
+    }
+    return next;
+  }
+
+  private boolean isRunning(ClusterHost host) {
+    return network.responds(
+        host.address(), host.votes() ? ClusterHost.ZOOKEEPER_PORT : ClusterHost.NODE_PORT);
+  }
+
+  private List<ClusterHost> parseHosts(List<ClusterHost> known) {
+    List<ClusterHost> hosts = new ArrayList<>();
+    for (String typed : options.hosts) {
+      List<String> parts = Splitter.on('=').limit(2).trimResults().splitToList(typed);
+      String name = parts.getFirst();
+      ClusterHost.checkName(name);
+      Optional<String> address =
+          parts.stream()
+              .skip(1)
+              .findFirst()
+              .or(() ->
+                  known.stream()
+                      .filter(host -> host.name().equals(name))
+                      .map(ClusterHost::address)
+                      .findFirst())
+              .or(() -> network.resolve(name));
+      checkArgument(
+          address.isPresent(),
+          "%s does not resolve to an address that other hosts can reach; list it as %s=ADDRESS",
+          name,
+          name);
+      hosts.add(new ClusterHost(name, address.get(), 0));
+    }
+    return hosts;
+  }
+
+  private ClusterHost findSelf(ClusterDefinition cluster) throws IOException {
+    List<ClusterHost> local = new ArrayList<>();
+    for (ClusterHost host : cluster.hosts()) {
+      if (network.isLocal(host.address())) {
+        local.add(host);
+      }
+    }
+    checkArgument(
+        local.size() == 1,
+        "this host has %s of the addresses in %s; pass --hosts with a list that includes it exactly once",
+        local.isEmpty() ? "none" : "several",
+        cluster.hostList());
+    ClusterHost self = local.getFirst();
+    previous.ifPresent(old ->
+        checkArgument(
+            old.cluster().isPresent()
+                ? old.self().sameMachine(self)
+                : old.name().equals(self.name()),
+            "this host was set up as %s, and its name and address cannot change; keep them in --hosts, or first run mirrorctl setup --remove",
+            old.name()));
+    return self;
+  }
+
+  private List<HostSettings.Export> disks(ClusterHost self) throws IOException {
+    List<HostSettings.Export> disks =
+        new ArrayList<>(previous.map(HostSettings::disks).orElse(List.of()));
+    int port =
+        disks.stream().mapToInt(disk -> disk.port() + 1).max().orElse(ClusterHost.FIRST_DISK_PORT);
+    for (String name : options.removedDisks) {
+      boolean found =
+          disks.removeIf(disk ->
+              List.of(disk.name(), self.name() + ":" + disk.name(), disk.path()).contains(name));
+      checkArgument(
+          found,
+          "this host exports no disk %s; its disks are %s",
+          name,
+          disks.stream().map(HostSettings.Export::name).toList());
+    }
+    for (Path typed : options.disks) {
+      Path path = typed.toAbsolutePath().normalize();
+      if (isExported(path, disks)) {
+        continue;
+      }
+      checkUnused(path);
+      while (!network.isFree(self.address(), port)) {
+        port++;
+      }
+      disks.add(
+          new HostSettings.Export(
+              freeName(path, disks), DeviceNames.HOST.best(path.toString()), port++));
+    }
+    return disks;
+  }
+
+  private static boolean isExported(Path path, List<HostSettings.Export> disks) throws IOException {
+    for (HostSettings.Export disk : disks) {
+      Path exported = Path.of(disk.path());
+      if (Files.exists(exported) && Files.isSameFile(exported, path)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  private static String freeName(Path path, List<HostSettings.Export> disks) {
+    String base = path.getFileName().toString().replaceAll("[^\\w.-]", "_");
+    List<String> taken = disks.stream().map(HostSettings.Export::name).toList();
+    String name = base;
+    for (int suffix = 2; taken.contains(name); suffix++) {
+      name = base + "-" + suffix;
+    }
+    return name;
+  }
+
+  private static void checkUnused(Path path) throws IOException {
+    try (OpenDisks open = OpenDisks.toOverwrite(Disks.DEFAULT, List.of(path.toString()))) {
+      Optional<String> contents = ForeignData.findBesideArrays(open.devices().getFirst());
+      if (contents.isPresent()) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s holds %s; choose a blank disk. To destroy the data on a block device, run blkdiscard --force --zeroout %s"
+                .formatted(path, contents.get(), ShellWord.of(path.toString())));
+      }
+    }
+  }
+}

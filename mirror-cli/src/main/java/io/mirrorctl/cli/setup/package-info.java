@@ -1,0 +1,10 @@
+/**
+ * The {@code setup} command, which writes ordinary configuration files and enables ordinary units.
+ *
+ * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSettings}.
+ * {@code ConfigurationFiles} renders them, and {@code Installer} applies the difference to the
+ * host.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.cli.setup;

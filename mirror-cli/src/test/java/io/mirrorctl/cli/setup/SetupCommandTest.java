@@ -1,0 +1,263 @@
+package io.mirrorctl.cli.setup;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.host.FakeSystemd;
+import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.StringWriter;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import picocli.CommandLine;
+
+/** Runs {@code setup} on simulated hosts. {@code packaging/try-cluster} runs it on real ones. */
+@Tag("slow")
+class SetupCommandTest {
+  private static final String NODE = "/etc/mirrorctl/node.yaml";
+  private static final String ZOO = "/etc/mirrorctl/zoo.cfg";
+  private static final String CLUSTER = "/etc/mirrorctl/lab.cluster";
+
+  @TempDir Path directory;
+  private final Set<String> listening = new HashSet<>();
+
+  /** The host hN, whose address is 192.0.2.N. */
+  private final class Machine implements Network {
+    final int number;
+    final FakeSystemd system;
+
+    Machine(int number) throws IOException {
+      this.number = number;
+      system = new FakeSystemd(directory.resolve("h" + number));
+    }
+
+    @Override
+    public Optional<String> resolve(String name) {
+      return Optional.of(name)
+          .filter(text -> text.matches("h\\d"))
+          .map(text -> text.replace("h", "192.0.2."));
+    }
+
+    @Override
+    public boolean isLocal(String address) {
+      return address.equals("192.0.2." + number);
+    }
+
+    @Override
+    public boolean isFree(String address, int port) {
+      return !responds(address, port);
+    }
+
+    @Override
+    public boolean responds(String address, int port) {
+      return listening.contains(address + ":" + port);
+    }
+
+    String setup(int status, String arguments) {
+      system.commands.clear();
+      var output = new StringWriter();
+      var writer = new PrintWriter(output);
+      CommandLine line =
+          Mirrorctl.commandLineFor("detach").addSubcommand(new SetupCommand(system.host, this));
+      int code =
+          line.setOut(writer).setErr(writer).execute(("setup " + arguments).strip().split(" ", -1));
+      assertThat(code).as(output.toString()).isEqualTo(status);
+      return output.toString();
+    }
+
+    /** Runs a command that must have no effect. */
+    String unchanged(int status, String arguments) throws IOException {
+      Map<Path, String> before = system.files();
+      String output = setup(status, arguments);
+      assertThat(system.files()).isEqualTo(before);
+      assertThat(system.commands).isEmpty();
+      return output;
+    }
+
+    Path path(String file) {
+      return system.host.path(file);
+    }
+  }
+
+  private Path disk(String name) throws IOException {
+    return Files.write(directory.resolve(name), new byte[1 << 20]);
+  }
+
+  private Machine firstHost(String options) throws IOException {
+    var h1 = new Machine(1);
+    h1.setup(0, "--cluster lab --hosts h1,h2,h3 " + options);
+    return h1;
+  }
+
+  @Test
+  void aSingleHostIsSetUpOnceAndRemovedCompletely() throws IOException {
+    var host = new Machine(1);
+    assertThat(host.unchanged(0, "--dry-run"))
+        .contains("write   " + NODE, "enable  mirrorctl@node.service");
+    assertThat(host.setup(0, "--json"))
+        .containsPattern("\"changed\" ?: ?true")
+        .contains("write " + NODE);
+    assertThat(Cli.run("config", "--check", host.path(NODE)).code()).isZero();
+    assertThat(host.unchanged(0, "--json")).containsPattern("\"changed\" ?: ?false");
+    host.unchanged(0, "--remove --dry-run");
+
+    host.system.host.write("/run/mirrorctl/attach/vol/state", "");
+    assertThat(host.unchanged(4, "--remove")).contains("detach vol --forget");
+    Files.delete(host.path("/run/mirrorctl/attach/vol/state"));
+    host.setup(0, "--remove");
+    assertThat(host.system.files()).isEmpty();
+    assertThat(host.system.enabled).isEmpty();
+  }
+
+  @Test
+  void hostsJoinWithACopyOfTheClusterFile() throws IOException {
+    Path disk = disk("sdb");
+    Machine h1 = firstHost("--tls --disk " + disk);
+    assertThat(h1.system.commands)
+        .containsSubsequence(
+            "restart mirrorctl-zookeeper.service",
+            "restart mirrorctl-disk@sdb.service",
+            "restart --no-block mirrorctl@node.service");
+    h1.unchanged(0, "--cluster lab --hosts h1,h2,h3 --tls --disk " + disk);
+    for (Path file : h1.system.files().keySet()) {
+      assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(file)))
+          .isEqualTo("rw-------");
+    }
+    Path relocated =
+        Files.writeString(
+            directory.resolve("node.yaml"),
+            Files.readString(h1.path(NODE)).replace("/etc", h1.path("/etc").toString()));
+    assertThat(Cli.run("config", "--check", relocated).err()).isEmpty();
+
+    String text = Files.readString(h1.path(CLUSTER));
+    var h3 = new Machine(3);
+    Path copy = directory.resolve("copy");
+    for (String damaged :
+        List.of(
+            "",
+            "{}",
+            "{\"version\":1}",
+            text.substring(0, text.length() / 2),
+            text.replace("\"version\":1", "\"version\":2"),
+            text.replace("\"h2\"", "\"h2\\nfence: x\""),
+            text.replace("\"lab\"", "\"../x\""))) {
+      assertThat(h3.unchanged(2, "--join " + Files.writeString(copy, damaged)))
+          .contains("as a cluster file");
+    }
+    Files.writeString(copy, "\uFEFF" + text.replace("\n", "\r\n"));
+    assertThat(new Machine(4).unchanged(2, "--join " + copy)).contains("none of the addresses");
+    h3.setup(0, "--witness --join " + copy);
+    assertThat(h3.system.enabled).containsExactly("mirrorctl-zookeeper.service");
+    assertThat(h3.system.files()).containsValue("3\n");
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      textBlock =
+          """
+          --cluster lab                                  | requires --hosts
+          --hosts h1,h2,h3                               | not in a cluster
+          --disk x                                       | only a cluster exports
+          --remove --disk x                              | use --remove-disk
+          --cluster lab --hosts h1,h2                    | --witness
+          --cluster lab --hosts h1,h2,h2                 | listed twice
+          --cluster lab --hosts h1,h2,typo               | typo=ADDRESS
+          --cluster lab --hosts h1,h2,h3=127.0.1.1       | cannot connect
+          --cluster lab --hosts h1,h2,$(x)               | not a host name
+          --cluster ../x --hosts h1,h2,h3                | cluster name
+          --cluster lab --hosts h1 --tls --zookeeper z:1 | omit one
+          """)
+  void invalidOptionsChangeNothing(String arguments, String message) throws IOException {
+    assertThat(new Machine(1).unchanged(2, arguments)).contains(message);
+  }
+
+  @Test
+  void conflictsAreFoundBeforeTheFirstChange() throws IOException {
+    var h1 = new Machine(1);
+    String create = "--cluster lab --hosts h1,h2,h3";
+    Path used = disk("used");
+    NodeRig.overwrite(used, 9000, "somebody's data");
+    assertThat(h1.unchanged(4, create + " --disk " + used)).contains("holds data");
+    h1.system.host.write(NODE, "name: mine\n");
+    assertThat(h1.unchanged(4, create)).contains("was not written by setup");
+    listening.add("192.0.2.1:3888");
+    assertThat(h1.unchanged(1, create)).contains("listens on 192.0.2.1:3888");
+    listening.add("192.0.2.2:2281");
+    assertThat(h1.unchanged(2, create)).contains("h2 is already set up");
+  }
+
+  @Test
+  void aFailedWriteIsRolledBack() throws IOException {
+    var h1 = new Machine(1);
+    Files.createDirectories(h1.path(NODE + ".new/obstacle"));
+    h1.unchanged(1, "--cluster lab --hosts h1,h2,h3");
+  }
+
+  @Test
+  void anEditedFileIsNeverOverwritten() throws IOException {
+    Machine h1 = firstHost("");
+    String edited =
+        Files.readString(h1.path(NODE)).replace("allow: [", "allow: [198.51.100.0/24, ");
+    Files.writeString(h1.path(NODE), edited);
+    assertThat(h1.unchanged(0, "")).contains("keep    " + NODE);
+    assertThat(h1.unchanged(4, "--hosts h1,h2,h3,h4")).contains("was edited", "192.0.2.4");
+
+    edited = edited.replace("allow: [", "allow: [192.0.2.4, ");
+    Files.writeString(h1.path(NODE), edited);
+    h1.setup(0, "--hosts h1,h2,h3,h4");
+    assertThat(h1.system.commands).containsExactly("restart --no-block mirrorctl@node.service");
+    h1.setup(0, "--remove");
+    assertThat(h1.system.files()).isEqualTo(Map.of(h1.path(NODE), edited));
+  }
+
+  @Test
+  void aReplacementInheritsTheVoteOfADeadHost() throws IOException {
+    Machine h1 = firstHost("");
+    Path original = Files.copy(h1.path(CLUSTER), directory.resolve("original"));
+    assertThat(h1.unchanged(2, "--hosts h1,h4,h5")).contains("only one");
+    listening.add("192.0.2.2:2281");
+    assertThat(h1.unchanged(4, "--hosts h1,h3,h4")).contains("still running");
+    listening.clear();
+
+    h1.system.broken.add("mirrorctl-zookeeper.service");
+    assertThat(h1.setup(1, "--hosts h1,h3,h4")).contains("repeat this command");
+    h1.system.broken.clear();
+    h1.setup(0, "--hosts h1,h3,h4");
+    assertThat(h1.system.commands)
+        .containsExactly(
+            "restart mirrorctl-zookeeper.service", "restart --no-block mirrorctl@node.service");
+    assertThat(h1.path(ZOO)).content().contains("server.2=192.0.2.4:", "server.3=192.0.2.3:");
+    assertThat(h1.path(NODE)).content().doesNotContain("192.0.2.2");
+    h1.unchanged(0, "--join " + original);
+  }
+
+  @Test
+  void withoutSystemdTheCommandsArePrinted() throws IOException {
+    var h1 = new Machine(1);
+    Files.delete(h1.path("/run/systemd/system"));
+    assertThat(
+            h1.setup(
+                0, "--cluster lab --hosts h1,h2 --zookeeper 192.0.2.9:2181 --disk " + disk("a$b")))
+        .containsSubsequence(
+            "run     mirrorctl serve-disk '",
+            "--name=a_b",
+            "run     mirrorctl node --config " + NODE);
+    assertThat(h1.system.commands).isEmpty();
+    assertThat(h1.path(ZOO)).doesNotExist();
+    assertThat(h1.path(NODE)).content().contains("192.0.2.9:2181", "zookeeper-user");
+  }
+}
