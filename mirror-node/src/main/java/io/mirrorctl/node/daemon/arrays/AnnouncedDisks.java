@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.cluster.DiskFinder;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.Disks;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
@@ -22,6 +23,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Supplier;
 
 /**
  * Incoming disks that other nodes have announced to this one, and that it is to find: where the
@@ -37,6 +39,7 @@ public final class AnnouncedDisks {
 
   private final Disks disks;
   private final DiskSearch search;
+  private final Supplier<List<String>> hostDevices;
   private final EventFeed events;
   private final Env env;
 
@@ -73,6 +76,16 @@ public final class AnnouncedDisks {
   public record Searched(String name, String deviceUuid, long millis) {}
 
   public AnnouncedDisks(Disks disks, DiskSearch search, EventFeed events, Env env) {
+    this(disks, search, DeviceNames.HOST::all, events, env);
+  }
+
+  AnnouncedDisks(
+      Disks disks,
+      DiskSearch search,
+      Supplier<List<String>> hostDevices,
+      EventFeed events,
+      Env env) {
+    this.hostDevices = hostDevices;
     this.disks = disks;
     this.search = search;
     this.events = events;
@@ -102,7 +115,9 @@ public final class AnnouncedDisks {
       said = known.place;
     }
     Optional<String> place =
-        said.or(() -> sameName(announcement)).or(() -> search.find(announcement.device()));
+        said.or(() -> sameName(announcement))
+            .or(() -> search.find(announcement.device()))
+            .or(() -> onHost(announcement));
     if (place.isEmpty()) {
       return new DiskFinder.NotFound();
     }
@@ -132,6 +147,19 @@ public final class AnnouncedDisks {
         Events.diskAnnounced(
             events.now(), announcement.array(), announcement.disk(), announcement.device()));
     return begun;
+  }
+
+  /**
+   * Searches all block devices of the host for a new disk. Its UUID was generated moments ago, so
+   * no copy can have it. That does not hold for a former member.
+   */
+  private Optional<String> onHost(DiskFinder.Announcement announcement) {
+    if (!announcement.disk().startsWith("/dev/")) {
+      return Optional.empty();
+    }
+    return new DiskSearch(hostDevices.get(), disks, env)
+        .find(announcement.device())
+        .filter(disk -> disks.superblock(disk).filter(own -> own.devRoles().isEmpty()).isPresent());
   }
 
   private Optional<String> sameName(DiskFinder.Announcement announcement) {

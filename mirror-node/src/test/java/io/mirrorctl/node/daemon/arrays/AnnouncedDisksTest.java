@@ -3,14 +3,18 @@ package io.mirrorctl.node.daemon.arrays;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.dlm.cluster.DiskFinder;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -33,6 +37,7 @@ class AnnouncedDisksTest {
   @TempDir Path directory;
   private final EventFeed events = new EventFeed(Env.system().wallClock());
   private final List<String> opened = new ArrayList<>();
+  private final List<String> hostDevices = new ArrayList<>();
   private Path disk;
   private UUID device;
 
@@ -69,6 +74,7 @@ class AnnouncedDisksTest {
         Disks.DEFAULT,
         new DiskSearch(
             List.of(patterns).stream().map(Path::toString).toList(), Disks.DEFAULT, Env.system()),
+        () -> hostDevices,
         events,
         Env.system());
   }
@@ -102,6 +108,23 @@ class AnnouncedDisksTest {
     assertThat(find(looking(directory.resolve("*.img")), "/dev/elsewhere"))
         .isInstanceOf(DiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
+  }
+
+  @Test
+  void onlyANewAndUniqueBlockDeviceIsFoundAmongAllDevicesOfTheHost() throws IOException {
+    hostDevices.add(disk.toString());
+    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
+
+    Superblock member = Disks.DEFAULT.superblock(disk.toString()).orElseThrow();
+    Superblock announced = member.toBuilder().events(0).devRoles(ImmutableIntArray.of()).build();
+    try (BlockDevice open = FileDevice.open(disk, new DeviceAccess.Exclusive())) {
+      open.write(member.superOffset() * 512, SuperblockCodec.encode(announced), WriteOption.NONE);
+    }
+    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
+    assertThat(find(looking(), directory.resolve("file"))).isInstanceOf(DiskFinder.NotFound.class);
+
+    hostDevices.add(Files.copy(disk, directory.resolve("second-path")).toString());
+    assertThat(find(looking(), "/dev/elsewhere")).isInstanceOf(DiskFinder.NotFound.class);
   }
 
   @Test
