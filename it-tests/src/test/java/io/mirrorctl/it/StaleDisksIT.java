@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The record of in-sync disks beside a node of the last release that does not update it. */
+/** The cluster's records about disks, beside a node of a release that does not update them. */
 @Tag("slow")
 @Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StaleDisksIT {
@@ -55,6 +55,40 @@ class StaleDisksIT {
       command(returning, "assemble", "m", a, "--run").run();
       ChecksumArrays.assertHolds(returning, 0, 'x');
     }
+  }
+
+  @Test
+  void anOldNodeSuspendsTheAutomaticReAddUntilItStops() throws Exception {
+    List<String> released = ReleasedProgram.of(ReleasedProgram.THIRD).command();
+    Path a = directory.resolve("a");
+    Path b = directory.resolve("b");
+    MemberFiles.createShared(16 << 20, a, b);
+    Path hidden = Files.move(b, Files.createDirectory(directory.resolve("away")).resolve("b"));
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"));
+        NodeProcess current = start(Jvm.mirrorctl(), "n1", zookeeper);
+        NodeProcess old = start(released, "n2", zookeeper)) {
+      command(current, "assemble", "m", a, b, "--run").run();
+      awaitNotice(current, "will be re-added automatically");
+      command(old, "assemble", "m", a).run();
+      ChecksumArrays.write(old, 0, 'x');
+      Files.move(hidden, b);
+
+      awaitNotice(current, "earlier release");
+      assertThat(ClusterNodes.states(current)).containsExactly("in-sync");
+
+      ClusterNodes.ask(old, STOP);
+      ClusterNodes.soon(
+          "the re-add", () -> ClusterNodes.states(current).equals(List.of("in-sync", "in-sync")));
+      command(current, "re-add", "m", b).run();
+      assertThat(MemberFiles.sameData(a, b)).isTrue();
+    }
+  }
+
+  private static void awaitNotice(NodeProcess node, String text) {
+    ClusterNodes.soon(
+        text,
+        () ->
+            ClusterNodes.detail(node).notices().stream().anyMatch(notice -> notice.contains(text)));
   }
 
   private NodeProcess start(

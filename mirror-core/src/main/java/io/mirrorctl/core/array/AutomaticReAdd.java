@@ -79,7 +79,7 @@ public final class AutomaticReAdd {
     this.journal = members.failures();
     this.upkeep = upkeep;
     this.cluster = cluster;
-    this.agreement = new ReAddAgreement(cluster, journal);
+    this.agreement = members.agreement();
     this.isClosing = isClosing;
     this.env = env;
   }
@@ -106,6 +106,21 @@ public final class AutomaticReAdd {
     List<String> inUse =
         members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
     return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
+  }
+
+  /** Whether a member is in use again after a transient failure. This may block. */
+  public boolean hasReturned(String disk) throws IOException {
+    Optional<Member> member =
+        members.current().receiving().stream()
+            .map(Leg::member)
+            .filter(one -> one.disk().equals(disk))
+            .findFirst();
+    return member.isPresent()
+        && journal
+            .read()
+            .find(member.get().uuid())
+            .filter(entry -> entry.returned() || entry.cause().isTransient())
+            .isPresent();
   }
 
   private void run(DiskLocator locator) {

@@ -249,6 +249,7 @@ final class DiskPreparation {
    * A disk that comes back with its old superblock.
    *
    * @param attached the faulty member it is, if the array still has it
+   * @param byBitmap whether the bitmap covers the writes that the disk has missed
    */
   Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
     checkRoom(candidate.device(), candidate.superblock().dataOffset());
@@ -312,6 +313,25 @@ final class DiskPreparation {
             && (!left.has(Feature.RECOVERY_OFFSET)
                 || left.has(Feature.RECOVERY_BITMAP)
                 || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
+    return wasInSync && areMissedWritesKnown(candidate, traces);
+  }
+
+  /** Returns the sector at which the interrupted full rebuild of a returning disk can resume. */
+  long resumeOffset(Candidate candidate, Traces traces) throws IOException {
+    long checkpoint = checkpoint(candidate.superblock());
+    return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
+  }
+
+  /** Returns how far a full rebuild had progressed according to a superblock, or 0. */
+  static long checkpoint(Superblock own) {
+    return own.isActive()
+            && AssemblyPlan.activeState(own) instanceof MemberState.Recovering state
+            && !state.replacement()
+        ? state.recoveryOffset()
+        : 0;
+  }
+
+  private boolean areMissedWritesKnown(Candidate candidate, Traces traces) throws IOException {
     WriteIntentBitmap bitmap = parts.bitmap();
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
     boolean own =
@@ -319,7 +339,6 @@ final class DiskPreparation {
             && headers.getFirst() instanceof BitmapHeaderRead.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
     return parts.kind() != BitmapKind.NONE
-        && wasInSync
         && own
         && candidate.superblock().size() == parts.members().current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()

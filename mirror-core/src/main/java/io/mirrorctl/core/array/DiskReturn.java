@@ -35,7 +35,8 @@ final class DiskReturn {
     Traces traces = Traces.read(List.of(candidate)); // which are written over here
     boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
     guard.inspect(candidate, byBitmap);
-    Member member = preparation.returning(candidate, attached, byBitmap);
+    boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
+    Member member = preparation.returning(candidate, attached, byBitmap || resumes);
     var known = new AtomicReference<Boolean>();
     return now -> {
       boolean vacant =
@@ -56,7 +57,9 @@ final class DiskReturn {
       if (known.get() == null) {
         guard.confirm();
         known.set(preparation.isKnownToBitmap(candidate, traces));
-        if (parts.isShared() && !known.get()) { // before, another node may have had the disk
+        member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
+        // Until now, another node may have been using the disk.
+        if (parts.isShared() && !known.get() && member.resumeOffset() == 0) {
           DiskPreparation.lacksAll(candidate);
         }
       }

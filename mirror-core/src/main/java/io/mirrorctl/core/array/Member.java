@@ -58,6 +58,8 @@ final class Member {
 
   private volatile Superblock superblock;
 
+  private volatile long resumeOffset;
+
   private final AtomicReference<FailureCause> failureCause =
       new AtomicReference<>(FailureCause.UNKNOWN);
 
@@ -110,6 +112,19 @@ final class Member {
   boolean isUnplugged() {
     return !device.isRemote()
         && device.trouble().filter(text -> text.endsWith(DeviceException.UNPLUGGED)).isPresent();
+  }
+
+  /**
+   * Returns the sector up to which an interrupted rebuild had copied the data before the member was
+   * re-added. Below it, only dirty chunks need copying. This is not written to the superblock,
+   * because Linux md would skip those chunks.
+   */
+  long resumeOffset() {
+    return resumeOffset;
+  }
+
+  void resumeOffset(long sector) {
+    resumeOffset = sector;
   }
 
   void clearFailureCause() {

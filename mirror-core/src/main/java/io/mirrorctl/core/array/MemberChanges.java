@@ -76,6 +76,7 @@ final class MemberChanges {
   private volatile boolean missed;
 
   private final FailureJournal failures;
+  private final ReAddAgreement agreement;
 
   /**
    * @param fillsRoles whether spares take vacant roles
@@ -83,6 +84,7 @@ final class MemberChanges {
   MemberChanges(MemberSet first, IoGate gate, ClusterPort cluster, boolean fillsRoles, Env env) {
     this.current = first;
     this.failures = new FailureJournal(env.wallClock());
+    this.agreement = new ReAddAgreement(cluster, failures);
     this.gate = gate;
     this.cluster = cluster;
     this.commits = new SetCommits(this, gate, cluster);
@@ -90,6 +92,10 @@ final class MemberChanges {
     this.vacant = new VacantRoles(this, changes, fillsRoles, cluster.isShared());
     this.recorder =
         new LossRecorder(lock, changes, this::recordLosses, vacant::requestFilling, env.ticker());
+  }
+
+  ReAddAgreement agreement() {
+    return agreement;
   }
 
   FailureJournal failures() {

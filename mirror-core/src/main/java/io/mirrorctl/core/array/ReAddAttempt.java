@@ -40,7 +40,9 @@ final class ReAddAttempt implements Members.ReturnGuard {
       throw ArrayException.refused("it has been used or restored since its failure was recorded");
     }
     boolean hasBitmap = members.current().superblock().has(Feature.BITMAP_OFFSET);
-    if (hasBitmap && !coveredByBitmap && !own.has(Feature.RECOVERY_OFFSET)) {
+    // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.
+    boolean holdsCopy = own.events() > 0 && !own.has(Feature.RECOVERY_OFFSET);
+    if (hasBitmap && !coveredByBitmap && holdsCopy) {
       throw ArrayException.refused(
           "the bitmap does not cover what it lacks, so it may be a backup or a snapshot");
     }

@@ -164,10 +164,13 @@ final class SetSwitch implements SetCommits.Durability {
 
   private void changed(Leg leg) {
     String disk = leg.member().disk();
+    if (!leg.isRecovering()) {
+      leg.member().resumeOffset(0);
+    }
     switch (leg.state()) {
       case MemberState.Spare _ -> {}
       case MemberState.Recovering recovering -> {
-        if (recovering.byBitmap()
+        if ((recovering.byBitmap() || leg.member().resumeOffset() > 0)
             && !cluster.isShared()) { // else the node that copies does so, of all slots
           parts.bitmap().markDirtyNeeded();
         }

@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -10,6 +11,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.readd.DiskFailure;
 import java.io.IOException;
 import java.time.Duration;
@@ -66,6 +68,7 @@ final class SharedControl implements ArrayControl {
   public boolean reach(int number, UUID device) throws IOException {
     Optional<Leg> leg = members.current().find(device);
     if (leg.isEmpty()) {
+      proposed.incoming().forEach(member -> member.resumeOffset(0)); // It may be out of date.
       return proposed.has(number, device);
     }
     Member member = leg.get().member();
@@ -80,8 +83,16 @@ final class SharedControl implements ArrayControl {
     if (leg.get().isFaulty()) {
       member.device().acknowledgeLoss();
     }
-    read(member);
+    resumeFrom(member, read(member));
     return true;
+  }
+
+  /**
+   * The node that re-adds a disk resets its checkpoint first unless the rebuild can resume there.
+   * Not every earlier release does so.
+   */
+  private void resumeFrom(Member member, Superblock own) {
+    member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
   }
 
   @Override
@@ -90,6 +101,9 @@ final class SharedControl implements ArrayControl {
     BlockDevice guarded = parts.watch().guard(disk);
     parts.expected().add(guarded, device);
     proposed.attach(number, device, guarded, members.current(), parts.unit().bytes());
+    proposed.incoming().stream()
+        .filter(member -> member.uuid().equals(device))
+        .forEach(member -> resumeFrom(member, member.superblock()));
   }
 
   @Override
@@ -138,10 +152,13 @@ final class SharedControl implements ArrayControl {
     proposed.withdrawn();
   }
 
-  private static void read(Member member) throws IOException {
-    if (!Candidate.read(member.device()).superblock().deviceUuid().equals(member.uuid())) {
+  @CanIgnoreReturnValue
+  private static Superblock read(Member member) throws IOException {
+    Superblock own = Candidate.read(member.device()).superblock();
+    if (!own.deviceUuid().equals(member.uuid())) {
       throw ArrayException.failed(member + " is another disk here");
     }
+    return own;
   }
 
   @Override

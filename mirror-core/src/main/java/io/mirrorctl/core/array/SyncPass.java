@@ -61,7 +61,8 @@ public final class SyncPass {
     this.filling = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
     this.fillFrom =
         filling.stream()
-            .mapToLong(leg -> recoveryOf(leg).recoveryOffset())
+            .mapToLong(
+                leg -> Math.max(recoveryOf(leg).recoveryOffset(), leg.member().resumeOffset()))
             .min()
             .orElse(Long.MAX_VALUE);
     this.sizeSectors = set.sizeSectors();

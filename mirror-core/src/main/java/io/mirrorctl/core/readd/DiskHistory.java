@@ -17,6 +17,7 @@ import java.util.stream.Stream;
  * @param readyNodes the incarnations of the nodes that agree to re-add it now
  * @param lastError why the last automatic re-add failed, or an empty string
  * @param refused whether that error protects data on the disk, so that an operator must decide
+ * @param returned whether the disk is in use again after a transient failure
  */
 public record DiskHistory(
     DiskId disk,
@@ -24,7 +25,8 @@ public record DiskHistory(
     ImmutableList<Long> failureTimes,
     ImmutableSortedSet<Long> readyNodes,
     String lastError,
-    boolean refused) {
+    boolean refused,
+    boolean returned) {
   private static final int MAX_RETURNS = 5;
   private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
   private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
@@ -34,7 +36,7 @@ public record DiskHistory(
   }
 
   DiskHistory(DiskId disk, DiskFailure failure, ImmutableList<Long> failureTimes) {
-    this(disk, failure, failureTimes, ImmutableSortedSet.of(), "", false);
+    this(disk, failure, failureTimes, ImmutableSortedSet.of(), "", false, false);
   }
 
   public FailureCause cause() {
@@ -89,7 +91,13 @@ public record DiskHistory(
     return unchanged || events < failure.after()
         ? this
         : new DiskHistory(
-            current, new DiskFailure(FailureCause.NONE, events, events), countedTimes());
+            current,
+            new DiskFailure(FailureCause.NONE, events, events),
+            countedTimes(),
+            ImmutableSortedSet.of(),
+            "",
+            false,
+            cause().isTransient());
   }
 
   /** Adds a cause to the current failure. */
@@ -103,19 +111,26 @@ public record DiskHistory(
   }
 
   private DiskHistory with(DiskFailure next) {
-    return new DiskHistory(disk, next, failureTimes, readyNodes, lastError, refused);
+    return new DiskHistory(disk, next, failureTimes, readyNodes, lastError, refused, returned);
   }
 
   DiskHistory withDisk(DiskId identified) {
-    return new DiskHistory(identified, failure, failureTimes, readyNodes, lastError, refused);
+    return new DiskHistory(
+        identified, failure, failureTimes, readyNodes, lastError, refused, returned);
   }
 
   public DiskHistory withReadyNodes(Set<Long> nodes) {
     return new DiskHistory(
-        disk, failure, failureTimes, ImmutableSortedSet.copyOf(nodes), lastError, refused);
+        disk,
+        failure,
+        failureTimes,
+        ImmutableSortedSet.copyOf(nodes),
+        lastError,
+        refused,
+        returned);
   }
 
   public DiskHistory withLastError(String error, boolean protectsData) {
-    return new DiskHistory(disk, failure, failureTimes, readyNodes, error, protectsData);
+    return new DiskHistory(disk, failure, failureTimes, readyNodes, error, protectsData, returned);
   }
 }

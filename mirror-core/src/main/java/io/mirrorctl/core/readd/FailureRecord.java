@@ -133,6 +133,9 @@ public record FailureRecord(
       if (!entry.lastError().isEmpty()) {
         text.line(entry.refused() ? "refused" : "error", entry.lastError());
       }
+      if (entry.returned()) {
+        text.line("returned", "yes");
+      }
     }
     return text.toString();
   }
@@ -167,7 +170,8 @@ public record FailureRecord(
       boolean refused = lines.at("refused");
       String key = refused ? "refused" : "error";
       String error = lines.at(key) ? lines.value(key) : "";
-      record = record.with(new DiskHistory(disk, failure, times, ready, error, refused));
+      boolean returned = lines.at("returned") && lines.flag(lines.value("returned"), "yes", "no");
+      record = record.with(new DiskHistory(disk, failure, times, ready, error, refused, returned));
     }
     return record;
   }

@@ -38,6 +38,8 @@ class SharedSilenceTest {
     cluster.looks = true;
     one = cluster.join();
     two = cluster.join();
+    var reAdd = new ReAddRig();
+    cluster.nodes().forEach(node -> reAdd.start(node.array()));
     two.array()
         .listen(event -> {
           if (event instanceof ArrayEvent.MemberFailed) {

@@ -19,10 +19,12 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Scripted schedules for the automatic re-add and each of its guards, in a simulated cluster. */
+@Tag("slow")
 @ExtendWith(Silent.class)
 class AutomaticReAddTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /**
  * The test that detects a planted bug which random runs rarely or never reveal, because a second
@@ -105,6 +106,8 @@ record DirectedCheck(String id, String test, String symptom) {
               "raise a throwable"));
 
   static Optional<DirectedCheck> of(PlantedBug bug) {
-    return ALL.stream().filter(check -> bug.name().startsWith(check.id + ":")).findFirst();
+    return Stream.concat(ALL.stream(), PlantedReAddBugs.CHECKS.stream())
+        .filter(check -> bug.name().startsWith(check.id + ":"))
+        .findFirst();
   }
 }

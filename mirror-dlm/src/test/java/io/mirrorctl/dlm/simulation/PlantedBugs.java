@@ -404,6 +404,7 @@ final class PlantedBugs {
           .addAll(PlantedStartBugs.ALL)
           .addAll(PlantedRedoBugs.ALL)
           .addAll(PlantedStaleBugs.ALL)
+          .addAll(PlantedReAddBugs.ALL)
           .addAll(PlantedDiskBugs.ALL)
           .addAll(PlantedChecksumBugs.ALL)
           .addAll(PlantedWayBugs.ALL)

@@ -54,7 +54,8 @@ public final class MemberCommands {
       description = {
         "Add a disk to an array as a member or a spare.",
         "The disk is rebuilt if the array is missing a member, and becomes a spare"
-            + " otherwise. A former member is re-added.",
+            + " otherwise. A former member is re-added. A new disk at the address of a faulty"
+            + " member replaces that member.",
         "If a member has 4096-byte sectors and Linux md assembles the array, a file"
             + " system with smaller blocks cannot be mounted. Arrays that a node serves are"
             + " not affected."
@@ -85,7 +86,8 @@ public final class MemberCommands {
       description = {
         "Return a former member to its array.",
         "If the bitmap has tracked all writes since the member left, only the changed"
-            + " chunks are copied."
+            + " chunks are copied. The command also succeeds if the disk has already been"
+            + " re-added automatically."
       })
   public static final class ReAdd extends MemberSubcommand {
     @Option(names = "--wait", description = "Wait until the disk is in sync.")
@@ -146,7 +148,8 @@ public final class MemberCommands {
       name = "fail",
       description = {
         "Mark a member as faulty and stop using it.",
-        "The last in-sync member cannot be failed."
+        "The disk is not re-added automatically afterwards, even if it was already faulty. The last"
+            + " in-sync member cannot be failed."
       })
   public static final class Fail extends MemberSubcommand {
     @Override

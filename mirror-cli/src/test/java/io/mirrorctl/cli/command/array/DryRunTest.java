@@ -94,7 +94,7 @@ class DryRunTest {
     assertThat(dry("add", "m", disks.get(0)).err()).contains("is in m already");
     assertThat(dry("add", "m", directory.resolve("gone")).code()).isEqualTo(1);
     assertThat(dry("remove", "m", disks.get(0)).err()).contains("is in use (in-sync)");
-    assertThat(dry("re-add", "m", disks.get(0)).out()).contains("nothing would change");
+    assertThat(dry("re-add", "m", disks.get(0)).err()).contains("not faulty");
     assertThat(dry("re-add", "m", small).err()).contains("no usable superblock");
     assertThat(dry("replace", "m", disks.get(0), "--with", used).code()).isEqualTo(4);
     assertThat(dry("replace", "m", disks.get(0), "--with", disks.get(1)).err())

@@ -58,6 +58,9 @@ public final class ArrayReports {
                 array.risks().notices().stream(),
                 array.risks().memoryNotices(),
                 array.notices().stream(),
+                array.mirror().reAdd().status().stream()
+                    .filter(_ -> status.degraded())
+                    .map(disk -> disk.disk() + ": " + disk.reason()),
                 array.namesake().stream(),
                 gap.stream(),
                 DiskIoReport.ofProcess().notice().stream())

@@ -70,20 +70,13 @@ final class DiskCommands {
       throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
     try {
-      return isActive(array, request.disk()) ? array : reAdd(array, request, listener);
+      return reAdd(array, request, listener);
     } catch (IOException e) {
-      if (isActive(array, request.disk())) {
+      if (array.mirror().reAdd().hasReturned(request.disk())) {
         return array;
       }
       throw e;
     }
-  }
-
-  /** Whether the disk is in sync or is being rebuilt. */
-  static boolean isActive(NodeArray array, String disk) {
-    return !array.isOver()
-        && array.status().members().stream()
-            .anyMatch(member -> member.disk().equals(disk) && member.state().receives());
   }
 
   private NodeArray reAdd(

@@ -32,8 +32,8 @@ record DryRuns(NodeArrays arrays) {
   }
 
   String reAdd(NodeArray array, NodeRequest.ReAdd request) throws IOException {
-    if (DiskCommands.isActive(array, request.disk())) {
-      return "%s is not faulty, so nothing would change".formatted(request.disk());
+    if (array.mirror().reAdd().hasReturned(request.disk())) {
+      return "%s has already been re-added, so nothing would change".formatted(request.disk());
     }
     if (array.has(request.disk())) {
       return entry(array, request.disk(), dryRun(array).reAdd(request.disk()));

@@ -1,0 +1,169 @@
+package io.mirrorctl.cli.command;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.process.Node;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.util.List;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Disks that return to a node without a cluster, or are replaced at the same address. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class AutomaticReAddCommandsTest {
+  @TempDir Path directory;
+  private Path a;
+  private Path b;
+  private Path hidden;
+  private Node node;
+
+  @BeforeEach
+  void create() throws Exception {
+    List<Path> disks = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
+    a = disks.get(0);
+    b = disks.get(1);
+    hidden = Files.createDirectory(directory.resolve("elsewhere")).resolve("b");
+    start();
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    node.close();
+  }
+
+  private void start() throws Exception {
+    start(true);
+  }
+
+  private void start(boolean autoReAdd) throws Exception {
+    node =
+        Node.start(
+            NodeConfig.of("n")
+                .withSocket(directory.resolve("node.sock"))
+                .withScan(ScanConfig.NONE.withLast(directory.resolve("state/n.json")))
+                .withAutoReAdd(autoReAdd),
+            Env.system());
+  }
+
+  private Cli.Run run(Object... arguments) {
+    return Cli.at(node.socket().orElseThrow(), arguments);
+  }
+
+  private void done(Object... arguments) {
+    Cli.Run run = run(arguments);
+    assertThat(run.code()).as(run.err()).isZero();
+  }
+
+  private void awaitDetail(String text) {
+    Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() -> assertThat(run("detail", "m").out()).contains(text));
+  }
+
+  private void startWithoutB() throws IOException {
+    Files.move(b, hidden);
+    done("assemble", "m", a, b, "--run");
+    awaitDetail("will be re-added automatically");
+  }
+
+  @Test
+  void aDiskThatWasMissingAtTheStartReturnsAndReAddStillSucceeds() throws Exception {
+    startWithoutB();
+    Files.move(hidden, b);
+    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
+    done("re-add", "m", b, "--wait");
+  }
+
+  @Test
+  void theSettingTurnsItOffAndTheCauseSurvivesRestarts() throws Exception {
+    startWithoutB();
+    stop();
+    Files.move(hidden, b);
+    start(false);
+    done("assemble", "m", a, b);
+    awaitDetail("auto-re-add is off");
+    stop();
+    start();
+    done("assemble", "m", a, b);
+    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
+  }
+
+  @Test
+  void failCancelsTheReturnOfAMissingDisk() throws Exception {
+    done("assemble", "m", a, b);
+    Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
+    done("stop", "m");
+    startWithoutB();
+    done("fail", "m", b);
+    stop();
+    Files.move(hidden, b);
+    start();
+    done("assemble", "m", a, b);
+    awaitDetail("an operator failed it");
+  }
+
+  @Test
+  void aDiskThatTheOperatorLeftOutStaysOut() {
+    done("assemble", "m", a, b);
+    Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .until(() -> Files.exists(directory.resolve("state/n.json.failures")));
+    done("stop", "m");
+    done("assemble", "m", a, "--run");
+    awaitDetail("deliberately started without it");
+    done("re-add", "m", b, "--wait");
+  }
+
+  @Test
+  void aDiskThatWasUsedOnItsOwnIsNotOverwritten() throws Exception {
+    startWithoutB();
+    try (var _ =
+        LocalMirror.assemble(
+            "other",
+            List.of(FileDevice.open(hidden, new DeviceAccess.Exclusive())),
+            ArrayOptions.DEFAULT.withRun(true),
+            Env.system())) {
+      Files.createSymbolicLink(b, hidden);
+    }
+    byte[] before = Files.readAllBytes(b);
+    awaitDetail("may hold newer data");
+    assertThat(b).hasBinaryContent(before);
+  }
+
+  @Test
+  void addReplacesAFaultyMemberAtTheSameAddress() throws IOException {
+    done("assemble", "m", a, b);
+    done("fail", "m", b);
+    Files.move(
+        CommandRig.disks(directory, BitmapKind.INTERNAL, "c", "d").getFirst(),
+        b,
+        StandardCopyOption.REPLACE_EXISTING);
+    assertThat(run("add", "m", b).code()).isEqualTo(ExitCode.PROTECTED.code());
+    assertThat(run("detail", "m").out()).contains("faulty");
+
+    Files.write(b, new byte[(int) Files.size(a)]);
+    assertThat(run("add", "m", b, "--dry-run").out()).contains("would be overwritten");
+    done("add", "m", b, "--wait");
+    assertThat(run("status").out()).contains("[2/2]");
+    assertThat(run("detail", "m").out()).doesNotContain("faulty");
+  }
+}

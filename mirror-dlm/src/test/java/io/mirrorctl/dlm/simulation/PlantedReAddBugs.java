@@ -1,0 +1,157 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+
+/** Bugs in the automatic re-add, one for each guard, with the schedules that detect them. */
+final class PlantedReAddBugs {
+  private PlantedReAddBugs() {}
+
+  static final List<PlantedBug> ALL =
+      List.of(
+          bug(
+              "readd-never",
+              "a disk that has returned is never re-added",
+              "core/array/AutomaticReAdd",
+              "attempt(found.get(), history, locator);",
+              ""),
+          bug(
+              "readd-medium",
+              "a disk with medium errors is re-added automatically",
+              "core/readd/FailureCause",
+              "default -> DISK_ERROR;",
+              "default -> UNREACHABLE;"),
+          bug(
+              "readd-forgotten",
+              "a restart discards the recorded causes",
+              "core/array/FailureRecordUpkeep",
+              "(forced && entry.cause().isTransient())",
+              "entry.cause().isTransient()"),
+          bug(
+              "readd-fail",
+              "fail does not cancel the re-add of a faulty disk",
+              "core/array/Members",
+              "!cancelReAdd(id, FailureCause.OPERATOR)",
+              "false"),
+          bug(
+              "readd-race",
+              "fail does not wait for a re-add that is in progress",
+              "core/array/Members",
+              "set = members.awaitChanges();",
+              ""),
+          bug(
+              "readd-removed",
+              "a disk that another node has removed is re-added",
+              "core/array/SetSwitch",
+              "FailureCause.REMOVED",
+              "FailureCause.UNREACHABLE"),
+          bug(
+              "readd-reused",
+              "a recorded cause also counts for a later failure",
+              "core/readd/DiskFailure",
+              "&& diskEvents <= after",
+              ""),
+          bug(
+              "readd-mixed",
+              "a disk is re-added beside a node of an earlier release",
+              "core/array/ReAddAgreement",
+              "return history.readyNodes().containsAll(otherNodes());",
+              "return true;"),
+          bug(
+              "readd-link",
+              "a node is ready after a single successful probe",
+              "core/readd/ReturnWatch",
+              "&& confirmedAt - foundAt >= time.toMillis()",
+              ""),
+          bug(
+              "readd-backoff",
+              "repeated failures do not delay the re-add",
+              "core/readd/DiskHistory",
+              "failureTimes.size() - 1",
+              "0"),
+          bug(
+              "readd-flapping",
+              "a flapping disk is re-added indefinitely",
+              "core/readd/DiskHistory",
+              "next.isFlapping() ?",
+              "false ?"),
+          bug(
+              "readd-source",
+              "the old copy is overwritten from a disk with read errors",
+              "core/array/FailureRecordUpkeep",
+              "return set.inSync().size() == 1",
+              "return false"),
+          bug(
+              "readd-full",
+              "a full disk is re-added without a trial write",
+              "core/array/ReAddAttempt",
+              "checkSpace(disk);",
+              ""),
+          bug(
+              "readd-snapshot",
+              "a snapshot in place of the disk is overwritten",
+              "core/array/ReAddAttempt",
+              "hasBitmap && !coveredByBitmap",
+              "false"));
+
+  static final List<DirectedCheck> CHECKS =
+      List.of(
+          new DirectedCheck(
+              "readd-never",
+              "dlm.simulation.AutomaticReAddTest#theCauseSurvivesARestartOfAllNodesWithoutTheDisk",
+              "the disk is re-added"),
+          new DirectedCheck(
+              "readd-medium",
+              "dlm.simulation.AutomaticReAddTest#aDiskWithMediumErrorsStaysOut",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-forgotten",
+              "dlm.simulation.AutomaticReAddTest#theCauseSurvivesARestartOfAllNodesWithoutTheDisk",
+              "the disk is re-added"),
+          new DirectedCheck(
+              "readd-fail",
+              "dlm.simulation.AutomaticReAddTest#failCancelsTheReAddOfAFaultyDisk",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-race",
+              "dlm.simulation.AutomaticReAddTest#failWinsAgainstAReAddInProgress",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-removed",
+              "dlm.simulation.AutomaticReAddTest#aRemovalByAnEarlierReleaseCancelsTheReAdd",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-reused",
+              "dlm.simulation.AutomaticReAddTest#aRecordedCauseCountsForOneFailureOnly",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-mixed",
+              "dlm.simulation.AutomaticReAddTest#aNodeOfAnEarlierReleaseSuspendsTheReAdd",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-link",
+              "dlm.simulation.AutomaticReAddTest#anUnstableLinkOfOneNodeDelaysTheReAdd",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-backoff",
+              "dlm.simulation.AutomaticReAddTest#aFlappingDiskBacksOffAndIsLockedOut",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-flapping",
+              "dlm.simulation.AutomaticReAddTest#aFlappingDiskBacksOffAndIsLockedOut",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-source",
+              "dlm.simulation.AutomaticReAddTest#readErrorsOfTheInSyncDiskProtectTheOldCopy",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-full",
+              "dlm.simulation.AutomaticReAddTest#aFullDiskReturnsOnlyAfterATrialWriteSucceeds",
+              "the disk stays out"),
+          new DirectedCheck(
+              "readd-snapshot",
+              "core.array.ReAddContentsTest#aSnapshotInPlaceOfTheDiskIsNotOverwritten",
+              "the disk stays out"));
+}
