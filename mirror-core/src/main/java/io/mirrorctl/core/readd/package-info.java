@@ -1,6 +1,8 @@
 /**
  * The state behind the automatic re-add of disks. The loop itself is {@code AutomaticReAdd} in the
- * array package. Nothing here is API.
+ * array package.
+ *
+ * <p>Not API: may change in any release.
  *
  * <p>A {@link FailureStore} holds the {@link FailureRecord} of an array, with one {@link
  * DiskHistory} for each disk. A {@link ReturnWatch} probes a failed disk through the host's {@link
