@@ -15,6 +15,8 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.Collections;
+import java.util.Comparator;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
@@ -50,9 +52,10 @@ class AutomaticReAddTest {
   void start() throws IOException {
     world.begin();
     disk = world.disks().getFirst();
-    first = world.hosts().getFirst();
-    last = world.hosts().getLast();
     awaitService();
+    Comparator<Host> bySlot = Comparator.comparingInt(host -> host.array().orElseThrow().slot());
+    first = Collections.min(world.hosts(), bySlot); // This node performs the re-add.
+    last = Collections.max(world.hosts(), bySlot);
     for (SharedDisk extra : world.disks().subList(2, world.disks().size())) {
       run(
           first,
@@ -188,8 +191,7 @@ class AutomaticReAddTest {
     disk.heal();
     byte[] before = superblock();
     await("the re-add begins", () -> !Arrays.equals(superblock(), before));
-    Host follower = first.array().orElseThrow().slot() == 0 ? last : first;
-    run(follower, array -> array.array().members().fail(disk.name()));
+    run(last, array -> array.array().members().fail(disk.name()));
     assertThat(assertNeedsOperator().cause()).isEqualTo(FailureCause.OPERATOR);
   }
 
