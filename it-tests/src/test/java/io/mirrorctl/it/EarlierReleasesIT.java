@@ -332,6 +332,44 @@ class EarlierReleasesIT {
     }
   }
 
+  @Test
+  void checksumsOfTheThirdReleaseStayValidAndItsNodesRunBesideNewOnes() throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(ReleasedProgram.THIRD);
+    ChecksumArrays.create(directory, "--cluster", "c", "--size", "12M");
+    try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
+      Object[] common = {"--cluster", "c", "--zookeeper", zookeeper.connectString()};
+      NodeProcess released = start(old, "n1", common);
+      NodeProcess present = start(null, "n2", common);
+      assertThat(assemble(released).status()).isZero();
+      ChecksumArrays.awaitCovered(released);
+      assertThat(assemble(present).status()).isZero();
+
+      MemberFiles.spoil(disks.get(0), 0); // The read goes to one of the two disks.
+      MemberFiles.spoil(disks.get(1), 8192);
+      ChecksumArrays.assertHolds(present, 0, '\0');
+      assertThat(ChecksumArrays.mend(present).mendedBytes()).isEqualTo(4096);
+
+      ChecksumArrays.write(released, 0, 'x');
+      ChecksumArrays.write(present, 8 << 20, 'y');
+      ChecksumArrays.assertHolds(present, 0, 'x');
+      assertThat(ChecksumArrays.mend(present).mismatches()).isEmpty();
+      assertThat(ChecksumArrays.mend(released).mismatches()).isEmpty();
+
+      Tool grow =
+          MemberFiles.mirrorctl("grow", "m", "--size", "max", "--socket", present.ready().socket());
+      assertThat(grow.runToAnyEnd().err()).contains("earlier release", "stop the array there");
+      ClusterNodes.ask(released, new NodeRequest.Stop("m"));
+      grow.run();
+      ClusterNodes.awaitInSync(present);
+      assertThat(assemble(released).status()).isZero();
+      assertThat(ClusterNodes.detail(released).checksums()).isPresent();
+      assertThat(ChecksumArrays.mend(released).mismatches()).isEmpty();
+      ChecksumArrays.assertHolds(released, 8 << 20, 'y');
+      assertThat(released.terminate()).as(released.log()).isZero();
+      assertThat(present.terminate()).as(present.log()).isZero();
+    }
+  }
+
   private Tool.Output assemble(NodeProcess node) {
     return MemberFiles.mirrorctl(
             "assemble", "m", disks.get(0), disks.get(1), "--socket", node.ready().socket())

@@ -38,8 +38,12 @@ final class AlignedRequests {
       read(offset, into, false);
       return;
     }
-    try (var _ = ranges.acquire(data.checksums().toHold(offset, into.remaining()))) {
-      read(offset, into, true);
+    try (var hold = ranges.acquire(data.checksums().toHold(offset, into.remaining()))) {
+      if (data.isAligned(offset, into.remaining())) {
+        data.read(offset, into, hold);
+      } else {
+        read(offset, into, true);
+      }
     }
   }
 
@@ -127,12 +131,12 @@ final class AlignedRequests {
   private boolean rewrite(
       long offset, int length, BlockDevice.Update update, Set<WriteOption> durability)
       throws IOException {
-    try (var _ = ranges.acquire(blocks(offset, length))) {
+    try (var hold = ranges.acquire(blocks(offset, length))) {
       long start = data.alignDown(offset);
       int span = (int) (data.alignUp(offset + length) - start);
       ByteBuffer around = buffers.acquire(span);
       try {
-        data.read(start, around, true);
+        data.read(start, around, hold);
         boolean written = update.apply(around.slice((int) (offset - start), length));
         if (written) {
           data.writeHeld(start, around.position(0).limit(span), durability);

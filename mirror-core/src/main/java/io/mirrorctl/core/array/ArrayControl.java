@@ -198,4 +198,7 @@ public interface ArrayControl {
    * written. Returns at once; the array is still to be closed.
    */
   void halt(String reason);
+
+  /** Returns the handler of requests about checksums. */
+  ChecksumControl checksums();
 }

@@ -242,11 +242,6 @@ public final class ArrayCreation {
     if (request.bitmap() == BitmapKind.NONE) {
       throw ArrayException.failed("checksums need a write-intent bitmap; leave out --bitmap none");
     }
-    if (request.bitmap() == BitmapKind.CLUSTERED
-        && request.checksums().equals(Optional.of(Checksums.Verify.ALL))) {
-      throw ArrayException.failed(
-          "reads of a clustered array are not verified; leave out --verify-reads");
-    }
     long most =
         ChecksumArea.largestArray(
             layout.dataSize() * SectorRange.SECTOR_BYTES, layout.slots(), ChecksumArea.MOST_VALUES);

@@ -176,7 +176,16 @@ final class ArrayData {
     checksums.verify(offset, all, rangeHeld);
   }
 
-  /** The same into a new buffer, for a caller that has the range. */
+  /** Reads under a range lock, which is released temporarily if a shared array needs a repair. */
+  void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
+    ByteBuffer all = into.duplicate();
+    read(offset, into, true);
+    if (checksums.verifyHeld(hold, offset, all)) {
+      read(offset, all, true);
+    }
+  }
+
+  /** Reads into a new buffer, for a caller that holds the range. */
   ByteBuffer readHeld(long offset, int length) throws IOException {
     ByteBuffer read = ByteBuffer.allocate(length);
     read(offset, read, true);
@@ -314,12 +323,12 @@ final class ArrayData {
   /** The same for a caller that has the range already. */
   void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
-    change(
-        offset,
-        from.remaining(),
-        durability,
-        checksums.writing(offset, from),
-        new Legs.Write(offset, from, durable));
+    var write = new Legs.Write(offset, from, durable);
+    try {
+      change(offset, from.remaining(), durability, checksums.writing(write), write);
+    } finally {
+      write.bytes().unpin();
+    }
   }
 
   /**
@@ -332,11 +341,13 @@ final class ArrayData {
 
   /** The same, durable only if it is to be. */
   void goOnWriting(long offset, ByteBuffer from, boolean durable) throws IOException {
-    change(
-        insideArray(offset, from.remaining(), wholeBytes()),
-        MemberWrite.Durable.of(durable),
-        checksums.writing(offset, from),
-        new Legs.Write(offset, from, durable));
+    SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
+    var write = new Legs.Write(offset, from, durable);
+    try {
+      change(range, MemberWrite.Durable.of(durable), checksums.writing(write), write);
+    } finally {
+      write.bytes().unpin();
+    }
   }
 
   /** Writes zeroes from the first offset up to the other, in blocks of any member. */
@@ -438,15 +449,16 @@ final class ArrayData {
   }
 
   /** A write in whose range the caller has, to be counted; empty if it must not begin. */
-  Optional<CountedWrite> toCount(long offset, ByteBuffer from) {
-    int length = from.remaining();
+  Optional<CountedWrite> toCount(Legs.Write write) {
+    long offset = write.offset();
+    int length = write.bytes().length();
     try {
       return refusing || !isAligned(offset, length)
           ? Optional.empty()
           : Optional.of(
               new CountedWrite(
                   insideArray(offset, length, sizeBytes()),
-                  checksums.writing(offset, from),
+                  checksums.writing(write),
                   bitmap,
                   account));
     } catch (DeviceException e) {

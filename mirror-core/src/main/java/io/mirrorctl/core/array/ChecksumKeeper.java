@@ -13,6 +13,7 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.IntConsumer;
 import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
@@ -37,10 +38,14 @@ final class ChecksumKeeper {
   private static final int MOST_DRAFTS = 2048;
 
   private final ArrayParts parts;
-  private final ChecksumArea area;
+
   private final ChecksumTable table;
   private final ChecksumStorage storage;
   private final Lock changingPages;
+  private final IntConsumer onPageChange;
+
+  /** Whether pages must not change, because they are being moved. */
+  private volatile boolean frozen;
 
   /** No older marks land after newer ones. */
   private final ReentrantLock marking = new ReentrantLock();
@@ -59,12 +64,13 @@ final class ChecksumKeeper {
    */
   ChecksumKeeper(
       ArrayParts parts,
-      ChecksumArea area,
       ChecksumTable table,
       ChecksumStorage storage,
-      Lock changingPages) {
+      Lock changingPages,
+      IntConsumer onPageChange) {
+    this.onPageChange = onPageChange;
     this.parts = parts;
-    this.area = area;
+
     this.table = table;
     this.storage = storage;
     this.changingPages = changingPages;
@@ -76,7 +82,17 @@ final class ChecksumKeeper {
 
   /** Whether pages may change now: just when bits may be cleared. */
   boolean mayStore() {
-    return !parts.isReadOnly() && parts.storage().clearableAtEvents().isPresent();
+    return !frozen && !parts.isReadOnly() && parts.storage().clearableAtEvents().isPresent();
+  }
+
+  /** Stops or resumes the storing of pages. No page is being written when this returns. */
+  void freeze(boolean value) {
+    changingPages.lock();
+    try {
+      frozen = value;
+    } finally {
+      changingPages.unlock();
+    }
   }
 
   /** Writes the marks that a member may lack; the next flush makes them durable. */
@@ -90,7 +106,12 @@ final class ChecksumKeeper {
       Epoch now = epoch();
       boolean all = durable || !now.equals(marksWritten);
       marksWritten = null;
-      storage.writeMarks(parts.cluster().slot(), table.takeMarks(all), _ -> true, durable);
+      ChecksumArea area;
+      do {
+        area = table.area();
+        storage.writeMarks(area, parts.cluster().slot(), table.takeMarks(all), _ -> true, durable);
+        all = true;
+      } while (!area.equals(table.area()));
       marksWritten = now;
     } finally {
       marking.unlock();
@@ -105,13 +126,17 @@ final class ChecksumKeeper {
   /** Makes this node's marks durable, and only then takes those of these slots away. */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
-    var none = new TreeMap<Integer, BitSet>();
-    for (int index = 0; index < area.markBlocks(); index++) {
-      none.put(index, new BitSet());
-    }
-    for (int slot : slots) {
-      storage.writeMarks(slot, none, _ -> true, true);
-    }
+    ChecksumArea area;
+    do {
+      area = table.area();
+      var none = new TreeMap<Integer, BitSet>();
+      for (int index = 0; index < area.markBlocks(); index++) {
+        none.put(index, new BitSet());
+      }
+      for (int slot : slots) {
+        storage.writeMarks(area, slot, none, _ -> true, true);
+      }
+    } while (!area.equals(table.area()));
   }
 
   /**
@@ -123,7 +148,7 @@ final class ChecksumKeeper {
   void store(IntPredicate wanted, long nanos) throws IOException {
     long began = parts.env().ticker().read();
     int start = cursor;
-    if (storeFrom(start, area.pages(), wanted, began, nanos)) {
+    if (storeFrom(start, table.area().pages(), wanted, began, nanos)) {
       boolean _ = storeFrom(0, start, wanted, began, nanos);
     }
   }
@@ -177,6 +202,9 @@ final class ChecksumKeeper {
   private List<ChecksumTable.Draft> write(int first, int count) throws IOException {
     changingPages.lock();
     try {
+      if (frozen) {
+        return List.of();
+      }
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
       List<Page> pages = new ArrayList<>();
       for (ChecksumStorage.Found found : storage.readPages(first, count)) {
@@ -187,6 +215,7 @@ final class ChecksumKeeper {
       storage.writePages(first, pages, _ -> true);
       for (int i = 0; i < count; i++) {
         table.cache(first + i, pages.get(i));
+        onPageChange.accept(first + i);
       }
       return drafts;
     } finally {
@@ -196,7 +225,7 @@ final class ChecksumKeeper {
 
   /** Whether no write has come to a page for some seconds: its bits are clear. */
   boolean isIdle(int page) {
-    SectorRange range = area.rangeOf(page);
+    SectorRange range = table.area().rangeOf(page);
     return !parts.bitmap().isAnyDirty(range);
   }
 
@@ -207,8 +236,8 @@ final class ChecksumKeeper {
    * @return the page with which to go on; -1 if they have all
    */
   int copyFrom(int first) throws IOException {
-    if (first < area.pages()) {
-      int count = Math.min(ChecksumStorage.MOST_BLOCKS, area.pages() - first);
+    if (first < table.area().pages()) {
+      int count = Math.min(ChecksumStorage.MOST_BLOCKS, table.area().pages() - first);
       changingPages.lock();
       try {
         List<Page> pages =
@@ -219,12 +248,12 @@ final class ChecksumKeeper {
       }
       return first + count;
     }
-    for (int slot = 0; slot < area.slots(); slot++) {
+    for (int slot = 0; slot < table.area().slots(); slot++) {
       SortedMap<Integer, BitSet> marks = new TreeMap<>();
-      for (int index = 0; index < area.markBlocks(); index++) {
+      for (int index = 0; index < table.area().markBlocks(); index++) {
         marks.put(index, storage.readMarks(slot, index));
       }
-      storage.writeMarks(slot, marks, Leg::isRecovering, false);
+      storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);
     }
     return -1;
   }

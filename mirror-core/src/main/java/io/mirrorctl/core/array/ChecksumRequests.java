@@ -4,18 +4,24 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
+import java.io.Closeable;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Optional;
 
 /**
- * What checksums add to clients' requests. A write leaves notes, and a read is verified. On a
- * shared array a write only marks its pages, and reads are not verified: nodes have no common order
- * of their writes.
+ * Adds checksums to client requests: a write records its values, and a read is verified.
  *
- * <p>Units: bytes of the array. Buffers count from their position, which stays, to their limit.
+ * <p>The nodes of a shared array have no common order of writes, so a writer cannot know the final
+ * value of a block. It only makes the block stale, and it does so before the write starts, so that
+ * other nodes learn of writes in flight. {@link SharedReads} explains how reads are verified.
  *
- * <p>Threading: any thread. Only {@link #verify} waits.
+ * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
 final class ChecksumRequests {
   private final ArrayParts parts;
@@ -41,7 +47,18 @@ final class ChecksumRequests {
         : noting(kept, BlockValues.of(offset, data));
   }
 
-  /** The same for a write of zeroes. */
+  /**
+   * Prepares for a write from a client's buffer, which may change meanwhile. The caller {@linkplain
+   * SentBytes#unpin unpins} the bytes when the write has ended.
+   */
+  Runnable writing(Legs.Write write) {
+    if (!parts.isShared() && checksums.kept().isPresent()) {
+      write.bytes().pin();
+    }
+    return writing(write.offset(), write.bytes().source());
+  }
+
+  /** Prepares for a write of zeroes; see {@link #writing(long, ByteBuffer)}. */
   Runnable zeroing(SectorRange range) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
@@ -51,15 +68,12 @@ final class ChecksumRequests {
   }
 
   private static Runnable marking(KeptChecksums kept, SectorRange range) {
-    return () -> kept.table().forget(range);
+    kept.table().invalidate(range);
+    return () -> {};
   }
 
   private static Runnable noting(KeptChecksums kept, BlockValues values) {
     return () -> kept.table().note(values);
-  }
-
-  private Optional<KeptChecksums> verifying() {
-    return parts.isShared() ? Optional.empty() : checksums.kept();
   }
 
   /**
@@ -74,12 +88,15 @@ final class ChecksumRequests {
 
   /** Whether {@link #verify} would have to wait for a read of this place, whatever it returns. */
   boolean waitsFor(long offset, int length) {
-    KeptChecksums kept = verifying().orElse(null);
+    KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return false;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return needsMore(offset, length) || (!kept.table().isCached(range) && readsPages(kept, range));
+    return needsMore(offset, length)
+        || (parts.isShared()
+            ? kept.sharedReads().needsPages(range, checksums.verifiesAll())
+            : !kept.table().isCached(range) && readsPages(kept, range));
   }
 
   /** Whether blocks are to be verified of which the read has only a part. */
@@ -93,9 +110,14 @@ final class ChecksumRequests {
 
   /** Whether a client may have these data without {@link #verify}. */
   boolean passes(long offset, ByteBuffer data) {
-    KeptChecksums kept = verifying().orElse(null);
+    KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return true;
+    }
+    if (parts.isShared()) {
+      SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
+      return kept.sharedReads().suspects(offset, data).isEmpty()
+          && !kept.sharedReads().needsPages(range, checksums.verifiesAll());
     }
     Optional<BlockValues> values =
         kept.lookup().cached(SectorRange.coveringBytes(offset, data.remaining()));
@@ -107,23 +129,91 @@ final class ChecksumRequests {
   /**
    * Replaces what was read by the right data where a checksum proves it wrong.
    *
-   * @param rangeHeld the caller has all blocks that the read touches
+   * @param rangeHeld whether the caller holds all blocks that the read touches. A shared array then
+   *     leaves the verification to {@link #verifyHeld}
    */
   void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
-    KeptChecksums kept = verifying().orElse(null);
-    if (kept == null) {
+    KeptChecksums kept = checksums.kept().orElse(null);
+    if (kept == null || (rangeHeld && parts.isShared())) {
       return;
     }
+    inReadUnits(
+        kept,
+        offset,
+        data,
+        (at, piece) -> {
+          if (parts.isShared()) {
+            verifyShared(kept, at, piece);
+          } else if (isSuspect(kept, at, piece)) {
+            correct(kept, at, piece, rangeHeld);
+          }
+        });
+  }
+
+  /**
+   * Verifies data that was read from a shared array under a range lock. A repair needs the permit
+   * to copy, whose holder may be waiting for that range, so the range is released meanwhile.
+   *
+   * @return whether the range was released, in which case the caller must read again
+   */
+  boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
+    KeptChecksums kept = checksums.kept().orElse(null);
+    if (kept == null || !parts.isShared()) {
+      return false;
+    }
+    List<SectorRange> disputed = new ArrayList<>(0);
+    inReadUnits(
+        kept,
+        offset,
+        data,
+        (at, piece) ->
+            kept.sharedReads()
+                .disputed(at, piece, checksums.verifiesAll())
+                .ifPresent(disputed::add));
+    for (SectorRange blocks : disputed) {
+      hold.releaseDuring(() -> decide(kept, blocks, offset, data));
+    }
+    return !disputed.isEmpty();
+  }
+
+  private interface PieceCheck {
+    void run(long offset, ByteBuffer piece) throws IOException;
+  }
+
+  private static void inReadUnits(
+      KeptChecksums kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
     ArrayData.inPieces(
         offset,
         Math.min(offset + data.remaining(), kept.area().blocks() * BLOCK_BYTES),
         ReadPolicy.UNIT_BYTES,
-        (at, length) -> {
-          ByteBuffer piece = data.slice(data.position() + (int) (at - offset), (int) length);
-          if (isSuspect(kept, at, piece)) {
-            correct(kept, at, piece, rangeHeld);
-          }
-        });
+        (at, length) ->
+            check.run(at, data.slice(data.position() + (int) (at - offset), (int) length)));
+  }
+
+  private void verifyShared(KeptChecksums kept, long offset, ByteBuffer data) throws IOException {
+    Optional<SectorRange> disputed =
+        kept.sharedReads().disputed(offset, data, checksums.verifiesAll());
+    if (disputed.isPresent()) {
+      decide(kept, disputed.get(), offset, data);
+    }
+  }
+
+  /** Reads disputed blocks again while no node writes them, and repairs the incorrect copies. */
+  private void decide(KeptChecksums kept, SectorRange disputed, long offset, ByteBuffer data)
+      throws IOException {
+    try (ClusterPort.Permit permit = parts.cluster().beginRepair();
+        Closeable _ = () -> permit.announce(List.of())) {
+      permit.announce(List.of(ClusterPort.Window.of(disputed)));
+      try (var _ = parts.ranges().acquire(disputed)) {
+        if (checksums.kept().equals(Optional.of(kept))) {
+          kept.verifier().correct(disputed, offset, data);
+          kept.sharedReads().muteUndecided(disputed);
+        }
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while waiting to repair sectors " + disputed);
+    }
   }
 
   /** A mismatch is only a suspicion: a write may have come in between. */

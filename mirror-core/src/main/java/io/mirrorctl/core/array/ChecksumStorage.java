@@ -24,9 +24,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.SortedMap;
 import java.util.UUID;
-import java.util.concurrent.locks.ReentrantReadWriteLock;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 
 /**
  * The {@link ChecksumArea} on the members. It is read from all in-sync members, as any one of them
@@ -40,33 +40,37 @@ final class ChecksumStorage {
 
   private final ArrayParts parts;
   private final UUID uuid;
-  private final ChecksumArea area;
+  private final Supplier<ChecksumArea> area;
+  private volatile boolean closed;
 
-  /** Writes share it, and {@link #close} takes it alone. */
-  private final ReentrantReadWriteLock open = new ReentrantReadWriteLock();
-
-  private boolean closed;
-
-  ChecksumStorage(ArrayParts parts, ChecksumArea area) {
+  /**
+   * @param area returns the current area, which changes only while the gate is held
+   */
+  ChecksumStorage(ArrayParts parts, Supplier<ChecksumArea> area) {
     this.parts = parts;
     this.uuid = parts.uuid();
     this.area = area;
   }
 
-  /** Nothing is written from now on, as the place may become data; waits for what is. */
-  void close() {
-    open.writeLock().lock();
-    try {
-      closed = true;
-    } finally {
-      open.writeLock().unlock();
-    }
+  ChecksumArea area() {
+    return area.get();
   }
 
-  /** The label of each in-sync member that has one; needs no running array. */
-  static List<Label> labels(ArrayParts parts) {
+  /** Returns a storage for another area on the same members. */
+  ChecksumStorage at(ChecksumArea other) {
+    return new ChecksumStorage(parts, () -> other);
+  }
+
+  /** Drops all later writes, because the area may become data. The caller holds the gate. */
+  void close() {
+    closed = true;
+  }
+
+  /** Returns the label of each in-sync member that has one. It does not pass the gate. */
+  static List<Label> labels(ArrayParts parts, MemberSet set) {
+
     int slots = parts.bitmap().header().slots();
-    MemberSet set = parts.members().current();
+
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelAt(bytes);
     ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
@@ -81,7 +85,8 @@ final class ChecksumStorage {
   /** Writes the label, or zeroes in its place; durably. */
   void writeLabel(Optional<Label> label) throws IOException {
     write(
-        ChecksumArea.labelAt(area.arrayBytes()),
+        area(),
+        ChecksumArea.labelAt(area().arrayBytes()),
         1,
         (block, _) ->
             label.ifPresentOrElse(
@@ -110,7 +115,7 @@ final class ChecksumStorage {
    */
   List<Found> readPages(int first, int count, boolean quickly) throws IOException {
     return read(
-        _ -> area.pageAt(first),
+        _ -> area().pageAt(first),
         count,
         quickly,
         images -> {
@@ -136,7 +141,8 @@ final class ChecksumStorage {
   /** Writes at most {@link #MOST_BLOCKS} pages to these of the receiving members; no flush. */
   void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
     write(
-        area.pageAt(first),
+        area(),
+        area().pageAt(first),
         pages.size(),
         (block, i) -> ChecksumCodec.encodePage(block, uuid, first + i, pages.get(i)),
         to,
@@ -147,7 +153,7 @@ final class ChecksumStorage {
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
         read(
-            _ -> area.marksAt(slot, index),
+            _ -> area().marksAt(slot, index),
             1,
             false,
             images ->
@@ -158,13 +164,13 @@ final class ChecksumStorage {
     var marks = new BitSet();
     marks.set(0, MARKS_PER_BLOCK, valid.isEmpty());
     valid.forEach(marks::or);
-    return marks.get(0, Math.min(MARKS_PER_BLOCK, area.pages() - index * MARKS_PER_BLOCK));
+    return marks.get(0, Math.min(MARKS_PER_BLOCK, area().pages() - index * MARKS_PER_BLOCK));
   }
 
   /** All marks of a slot, by page. */
   BitSet readMarks(int slot) throws IOException {
     var all = new BitSet();
-    for (int index = 0; index < area.markBlocks(); index++) {
+    for (int index = 0; index < area().markBlocks(); index++) {
       int first = index * MARKS_PER_BLOCK;
       readMarks(slot, index).stream().forEach(mark -> all.set(first + mark));
     }
@@ -174,10 +180,20 @@ final class ChecksumStorage {
   /**
    * Writes blocks of a slot's marks to these of the receiving members.
    *
+   * @param into the area for which the marks are meant; nothing is written once the array has left
+   *     it
    * @param blocks by their index
    */
-  void writeMarks(int slot, SortedMap<Integer, BitSet> blocks, Predicate<Leg> to, boolean durable)
+  void writeMarks(
+      ChecksumArea into,
+      int slot,
+      SortedMap<Integer, BitSet> blocks,
+      Predicate<Leg> to,
+      boolean durable)
       throws IOException {
+    if (!into.equals(area())) {
+      return;
+    }
     List<Integer> indexes = List.copyOf(blocks.keySet());
     for (int from = 0, count; from < indexes.size(); from += count) {
       int first = indexes.get(from);
@@ -186,7 +202,8 @@ final class ChecksumStorage {
         count++;
       }
       write(
-          area.marksAt(slot, first),
+          into,
+          into.marksAt(slot, first),
           count,
           (block, i) ->
               ChecksumCodec.encodeMarks(block, uuid, slot, first + i, blocks.get(first + i)),
@@ -206,7 +223,7 @@ final class ChecksumStorage {
     long page = (headerBits + first) / pageBits;
     return read(
         member ->
-            SlotStorage.area(member.superblock(), geometry, area.slots())
+            SlotStorage.area(member.superblock(), geometry, area().slots())
                     .pageOffsetBytes(slot, page)
                 - member.superblock().dataOffset() * SectorRange.SECTOR_BYTES,
         (int) ((headerBits + last) / pageBits - page + 1),
@@ -299,21 +316,23 @@ final class ChecksumStorage {
     void encode(ByteBuffer block, int number);
   }
 
-  private void write(long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
+  private void write(
+      ChecksumArea into, long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
       throws IOException {
     ByteBuffer image = parts.buffers().acquire(count * BLOCK_BYTES);
-    open.readLock().lock();
+
     try {
-      if (closed) {
-        return;
-      }
+
       for (int i = 0; i < count; i++) {
         encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
       }
       parts
           .writes()
           .toReceivers(leg -> {
-            if (to.test(leg)) {
+            // This is checked inside the gate: an area that the array has left may hold client
+            // data.
+            boolean isCurrent = !closed && into.equals(area());
+            if (isCurrent && to.test(leg)) {
               parts.expected().check(leg);
               leg.member()
                   .overwrite(
@@ -321,7 +340,7 @@ final class ChecksumStorage {
             }
           });
     } finally {
-      open.readLock().unlock();
+
       parts.buffers().release(image);
     }
   }

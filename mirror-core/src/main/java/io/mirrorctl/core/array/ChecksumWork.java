@@ -1,25 +1,20 @@
 package io.mirrorctl.core.array;
 
-import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
-
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
-import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.checksum.ChecksumTable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.util.BitSet;
-import java.util.HashMap;
 import java.util.HashSet;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * What is done for checksums in the background: notes are stored in their pages, and unknown pages
- * are <em>filled</em> from the data. When and how fast pages are filled is the resync package's
- * business.
+ * What is done for checksums in the background: notes are stored in their pages, and stale blocks
+ * and unknown pages are <em>filled</em> from the data. When and how fast pages are filled is the
+ * resync package's business.
  *
  * <p>On a shared array each node fills the pages that it has marked itself, and stores them before
  * it gives up the permit to copy. So pages are stored in the order in which their data were read. A
@@ -36,14 +31,14 @@ public final class ChecksumWork {
   /** A stop waits so long for pages to be stored; the rest is filled later. */
   private static final long STOP_NANOS = TimeUnit.SECONDS.toNanos(10);
 
+  /** A page that clients keep writing is filled after one to two periods of this many ticks. */
+  private static final int AGING_TICKS = 12;
+
   private final ArrayParts parts;
   private final Checksums checksums;
 
   /** Pages that got values from the data in this turn, and are not stored; guarded by itself. */
   private final Set<Integer> learnt = new HashSet<>();
-
-  /** The marks of other nodes as last seen, by the index of their block; guarded by itself. */
-  private final Map<Integer, BitSet> othersMarks = new HashMap<>();
 
   private int ticks;
   private volatile Runnable waker = () -> {};
@@ -63,36 +58,55 @@ public final class ChecksumWork {
   }
 
   /**
-   * The first sectors from here on whose pages are to be filled; empty if there are none, or not
-   * now. A shared array leaves out what this node is writing, as each write would undo it.
+   * Returns the first sectors at or after {@code from} that should be filled now. Places that this
+   * node is writing are postponed, because the next write would undo the work.
    *
-   * @param sectors about so many at most
+   * @param sectors the approximate maximum length
    */
   public Optional<SectorRange> unfilled(long from, long sectors) {
-    KeptChecksums kept = checksums.kept().orElse(null);
-    if (kept == null || !kept.keeper().mayStore()) {
+    return checksums
+        .kept()
+        .flatMap(kept -> unfilled(kept, from, sectors, page -> isDue(kept, page)));
+  }
+
+  private boolean isDue(KeptChecksums kept, int page) {
+    return kept.keeper().isIdle(page)
+        || kept.table().isOverdue(page)
+        || (!parts.isShared() && kept.table().isUnknown(page));
+  }
+
+  /** Returns the first stale blocks at or after {@code from} whose page has other, valid values. */
+  Optional<SectorRange> stale(long from) {
+    return checksums
+        .kept()
+        .flatMap(kept -> unfilled(kept, from, 1, page -> !kept.table().isUnknown(page)));
+  }
+
+  private Optional<SectorRange> unfilled(
+      KeptChecksums kept, long from, long sectors, IntPredicate due) {
+    if (!kept.keeper().mayStore()) {
       return Optional.empty();
     }
-    IntPredicate wanted =
-        page ->
-            parts.isShared()
-                ? kept.keeper().isIdle(page)
-                : !parts.bitmap().isAnyNeeded(kept.area().rangeOf(page));
-    int first = kept.table().nextUnknown(kept.area().firstPage(SectorRange.ofLength(from, 1)));
-    while (first >= 0 && (!wanted.test(first) || kept.area().rangeOf(first).end() <= from)) {
-      first = kept.table().nextUnknown(first + 1);
+    ChecksumTable table = kept.table();
+    SectorRange found = null;
+    int first = kept.area().firstPage(SectorRange.ofLength(from, 1));
+    for (int page = table.nextUnfilled(first); page >= 0; page = table.nextUnfilled(page + 1)) {
+      boolean wanted = due.test(page) && !parts.bitmap().isAnyNeeded(kept.area().rangeOf(page));
+      SectorRange next = wanted ? table.unfilledIn(page, from).orElse(null) : null;
+      if (found == null) {
+        found = next;
+      } else if (next != null && next.start() == found.end() && found.length() < sectors) {
+        found = new SectorRange(found.start(), next.end());
+      } else {
+        break;
+      }
     }
-    if (first < 0) {
-      return Optional.empty();
-    }
-    long start = Math.max(from, kept.area().rangeOf(first).start());
-    int last = first;
-    while (kept.area().rangeOf(last).end() - start < sectors
-        && kept.table().nextUnknown(last + 1) == last + 1
-        && wanted.test(last + 1)) {
-      last++;
-    }
-    return Optional.of(new SectorRange(start, kept.area().rangeOf(last).end()));
+    return Optional.ofNullable(found);
+  }
+
+  /** Returns whether the array has checksums and no node has any left to compute. */
+  public boolean isComplete() {
+    return checksums.kept().filter(kept -> kept.coverage().isComplete()).isPresent();
   }
 
   /** Where the page begins that has the value of this sector. */
@@ -131,7 +145,7 @@ public final class ChecksumWork {
     synchronized (learnt) {
       isMuch = learnt.size() >= ChecksumStorage.MOST_BLOCKS;
     }
-    if (kept != null && (isMuch || (parts.isShared() && kept.table().isCrowded()))) {
+    if (kept != null && isMuch) {
       storeLearnt(kept);
     }
   }
@@ -170,8 +184,11 @@ public final class ChecksumWork {
     if (kept == null) {
       return;
     }
+    if (++ticks % AGING_TICKS == 0) {
+      kept.table().age();
+    }
     if (parts.isShared()) {
-      readOthersMarks(kept, Math.floorMod(ticks++, kept.area().markBlocks()));
+      kept.coverage().pollMarks();
     } else {
       long nanos = TimeUnit.SECONDS.toNanos(parts.bitmap().header().daemonSleep());
       boolean isCrowded = kept.table().isCrowded();
@@ -180,6 +197,9 @@ public final class ChecksumWork {
               page -> isCrowded || kept.keeper().isIdle(page), nanos / (besideClients ? SHARE : 2));
     }
     kept.keeper().writeMarks();
+    if (kept.keeper().mayStore()) {
+      kept.coverage().scan(parts.isShared());
+    }
     wake();
   }
 
@@ -197,32 +217,5 @@ public final class ChecksumWork {
     } catch (IOException e) {
       LOG.log(Level.WARNING, "some checksums are made anew at the next start: {0}", e.getMessage());
     }
-  }
-
-  /** For {@link #coveredBytes} only. */
-  void readOthersMarks(KeptChecksums kept, int index) throws IOException {
-    var marks = new BitSet();
-    for (int slot = 0; slot < kept.area().slots(); slot++) {
-      if (slot != parts.cluster().slot()) {
-        marks.or(kept.storage().readMarks(slot, index));
-      }
-    }
-    synchronized (othersMarks) {
-      othersMarks.put(index, marks);
-    }
-  }
-
-  /** Bytes of the array whose pages are known, to other nodes too as far as this one has seen. */
-  long coveredBytes(KeptChecksums kept) {
-    BitSet unknown = kept.table().unknown();
-    synchronized (othersMarks) {
-      othersMarks.forEach((index, marks) ->
-          marks.stream().forEach(mark -> unknown.set(index * MARKS_PER_BLOCK + mark)));
-    }
-    ChecksumArea area = kept.area();
-    int last = area.pages() - 1;
-    long pageBytes = (long) area.valuesPerPage() * ChecksumArea.BLOCK_BYTES;
-    long inLast = unknown.get(last) ? 0 : area.arrayBytes() - last * pageBytes;
-    return (last - unknown.get(0, last).cardinality()) * pageBytes + inLast;
   }
 }

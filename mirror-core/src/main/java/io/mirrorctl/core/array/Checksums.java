@@ -9,8 +9,11 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Label;
 import java.io.IOException;
+import java.util.BitSet;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
 import java.util.stream.IntStream;
 
 /**
@@ -22,13 +25,13 @@ import java.util.stream.IntStream;
  * keeps} them. Linux and earlier releases write superblocks before they write data, so checksums
  * are void after them, and are made anew.
  *
- * <p>Threading: any thread. They come and go while all of the array is held, so the holder of a
- * range sees no change.
+ * <p>Threading: any thread. Checksums are turned on and off under the permit to copy and a lock on
+ * the whole array. Other nodes {@linkplain #follow follow} while their I/O is held.
  */
-public final class Checksums {
+public final class Checksums implements ChecksumControl {
   private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
 
-  /** Which of the clients' reads are verified. None are on an array that several nodes share. */
+  /** Selects the client reads that are verified. */
   public enum Verify {
     /** Whole blocks, if their checksums are in memory or cheap to get. */
     CACHED,
@@ -57,6 +60,9 @@ public final class Checksums {
   private volatile Optional<KeptChecksums> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
+  /** Whether another node has proposed a change, so that the label has to be read again. */
+  private volatile boolean labelMayChange;
+
   Checksums(ArrayParts parts, ReadRepair repair) {
     this.parts = parts;
     this.repair = repair;
@@ -81,7 +87,8 @@ public final class Checksums {
   /** Empty if the array has no checksums. */
   public Optional<Status> status() {
     return kept.map(on ->
-        new Status(work.coveredBytes(on), verify, wrongData.byDisk(), wrongData.unresolved()));
+        new Status(
+            on.coverage().coveredBytes(), verify, wrongData.byDisk(), wrongData.unresolved()));
   }
 
   /** Whether this node has marked pages: if it leaves, another one has to take them over. */
@@ -98,7 +105,7 @@ public final class Checksums {
   }
 
   private Optional<Label> findLabel() {
-    return ChecksumStorage.labels(parts).stream().findFirst();
+    return ChecksumStorage.labels(parts, parts.members().current()).stream().findFirst();
   }
 
   private KeptChecksums keep(ChecksumArea area) {
@@ -137,7 +144,7 @@ public final class Checksums {
     superblocks.checksumsPending(false);
     boolean isAlone = parts.cluster().otherSlots().isEmpty();
     if (label.isPresent() && count) {
-      verify = label.get().verifiesAll() ? Verify.ALL : Verify.CACHED;
+      verify = verifyOf(label.get());
       load(keep(label.get().area()), isAlone);
       return List.of();
     }
@@ -173,7 +180,7 @@ public final class Checksums {
       }
     }
     for (int index = 0; !isAlone && index < on.area().markBlocks(); index++) {
-      work.readOthersMarks(on, index);
+      on.coverage().pollMarks();
     }
     kept = Optional.of(on);
   }
@@ -181,13 +188,15 @@ public final class Checksums {
   /** A disk that was away or a spare when they were turned off does not bring them back. */
   private String renew(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
-    if (ChecksumStorage.labels(parts).size() < parts.members().current().inSync().size()) {
+    if (ChecksumStorage.labels(parts, parts.members().current()).size()
+        < parts.members().current().inSync().size()) {
       keep(label.area()).storage().writeLabel(Optional.empty());
       return "checksums are off, as only some disks had them; " + howToTurnOn();
     }
     try {
       checkRoom(label.area());
-      start(label.area(), label.verifiesAll() ? Verify.ALL : Verify.CACHED);
+      parts.cluster().keepsChecksums(true);
+      enable(label.area(), verifyOf(label));
       return "checksums are made anew, as " + why;
     } catch (ArrayException e) {
       return "checksums are off, as %s and they cannot be made anew: %s; %s"
@@ -203,7 +212,7 @@ public final class Checksums {
    * Gives the array checksums, which are then made in the background. If it has them, only changes
    * which reads are verified.
    *
-   * @throws ArrayException as {@link #checkOn}, or if other nodes have the array in use
+   * @throws ArrayException as {@link #checkOn}, or if another node refuses
    */
   public void turnOn(Verify reads) throws IOException {
     turnOn(reads, MOST_VALUES);
@@ -212,11 +221,22 @@ public final class Checksums {
   /** The same with smaller pages, for simulations of small arrays. */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
     alone(() -> {
-      checkOn(reads, valuesPerPage);
+      checkOn(valuesPerPage);
       if (kept.isPresent()) {
         KeptChecksums on = kept.get();
-        on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
-        verify = reads;
+        parts
+            .cluster()
+            .changeChecksums(
+                0,
+                () -> {
+                  on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
+                  verify = reads;
+                  if (parts.isShared()) {
+                    parts
+                        .members()
+                        .change(set -> set); // The other nodes read the label during a change.
+                  }
+                });
       } else {
         start(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
       }
@@ -229,22 +249,18 @@ public final class Checksums {
    *
    * @throws ArrayException if it has no bitmap, or a disk has no room for them
    */
-  public void checkOn(Verify reads) throws IOException {
-    checkOn(reads, MOST_VALUES);
+  public void checkOn() throws IOException {
+    checkOn(MOST_VALUES);
   }
 
-  private void checkOn(Verify reads, int valuesPerPage) throws IOException {
+  private void checkOn(int valuesPerPage) throws IOException {
     parts.checkWritable();
     if (parts.kind() == BitmapKind.NONE) {
       throw ArrayException.failed(
           "checksums need a write-intent bitmap; mirrorctl grow %s --bitmap internal adds one"
               .formatted(parts.name()));
     }
-    if (reads == Verify.ALL && parts.kind() == BitmapKind.CLUSTERED) {
-      throw ArrayException.failed(
-          "reads of a clustered array are not verified; mirrorctl check %s --mend finds and mends wrong data"
-              .formatted(parts.name()));
-    }
+
     if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
       throw ArrayException.failed("checksums need an array of 4K to 1000T");
     }
@@ -262,13 +278,14 @@ public final class Checksums {
       long room = leg.isFaulty() ? area.end() : leg.member().measure() * SectorRange.SECTOR_BYTES;
       if (room < area.end()) {
         throw ArrayException.failed(
-            ("checksums need %dK after the array's data on each disk, and %s has %dK; use"
-                    + " larger disks. Alternatively, shrink the file system first, because data beyond"
+            ("checksums need %dK after the array's data on each disk, and %s has %dK; enlarge"
+                    + " it by at least %dK, or use larger disks. Alternatively, shrink the file system first, because data beyond"
                     + " the new size is lost, and then run mirrorctl grow %s --size %dK --force")
                 .formatted(
                     (area.end() - area.arrayBytes()) >> 10,
                     leg.member(),
                     (room - area.arrayBytes()) >> 10,
+                    Math.ceilDiv(area.end() - room, 1024),
                     parts.name(),
                     ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
       }
@@ -277,27 +294,28 @@ public final class Checksums {
 
   /** All pages are marked durably before the superblocks say that the others count. */
   private void start(ChecksumArea area, Verify reads) throws IOException {
-    parts.cluster().changesChecksums();
-    try {
-      KeptChecksums on = keep(area);
-      on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
-      on.keeper().replace(otherSlots());
-      on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
-      try (var _ = parts.ranges().acquire(EVERYTHING)) {
-        verify = reads;
-        kept = Optional.of(on);
-      }
-      superblocks.keepsChecksums(Optional.of(area));
-      parts.members().change(set -> set);
-    } finally {
-      parts.cluster().keepsChecksums(kept.isPresent());
+    parts
+        .cluster()
+        .changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
+  }
+
+  private void enable(ChecksumArea area, Verify reads) throws IOException {
+    KeptChecksums on = keep(area);
+    on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
+    on.keeper().replace(otherSlots());
+    on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+    try (var _ = parts.ranges().acquire(EVERYTHING)) {
+      verify = reads;
+      kept = Optional.of(on);
     }
+    superblocks.keepsChecksums(Optional.of(area));
+    parts.members().change(set -> set);
   }
 
   /**
    * The array has no checksums from now on. Their place stays unused until the array grows.
    *
-   * @throws ArrayException if other nodes have the array in use
+   * @throws ArrayException if another node refuses
    */
   public void turnOff() throws IOException {
     parts.checkWritable();
@@ -308,10 +326,12 @@ public final class Checksums {
   private void end() throws IOException {
     Optional<ChecksumArea> area =
         kept.map(KeptChecksums::area).or(() -> findLabel().map(Label::area));
-    if (area.isEmpty()) {
-      return;
+    if (area.isPresent()) {
+      parts.cluster().changeChecksums(0, () -> disable(area.get()));
     }
-    parts.cluster().changesChecksums();
+  }
+
+  private void disable(ChecksumArea area) throws IOException {
     try {
       superblocks.keepsChecksums(Optional.empty());
       parts.members().change(set -> set);
@@ -319,24 +339,77 @@ public final class Checksums {
       try (var _ = parts.ranges().acquire(EVERYTHING)) {
         kept = Optional.empty();
       }
+      parts.gate().hold();
       was.ifPresent(on -> on.storage().close());
-      keep(area.get()).storage().writeLabel(Optional.empty());
+      parts.gate().resume();
+      keep(area).storage().writeLabel(Optional.empty());
     } finally {
       superblocks.keepsChecksums(kept.map(KeptChecksums::area));
-      parts.cluster().keepsChecksums(kept.isPresent());
     }
   }
 
   /** Runs it while nothing is copied, and no disk comes or goes by an operator's word. */
   private void alone(IoTask change) throws IOException {
-    parts.command(() -> parts.syncGate().whileNobodyCopies(change));
+    parts.command(() ->
+        parts
+            .syncGate()
+            .whileNobodyCopies(() -> {
+              parts
+                  .cluster()
+                  .exclusively(() -> {}); // This completes a change that a dead node had begun.
+              change.run();
+            }));
   }
 
   /**
-   * Gives the array another size. The area moves with its end, so all checksums are made anew. A
-   * crash in between leaves them off, which the next assembly reports.
+   * Grows the array and moves its checksums, if it has any. The caller holds the permit to copy.
    */
-  void whileResizing(IoTask resize) throws IOException {
+  void whileGrowing(long sectors, IoTask grow) throws IOException {
+    KeptChecksums on = kept.orElse(null);
+    if (on == null) {
+      grow.run();
+      return;
+    }
+    ChecksumArea before = on.area();
+    ChecksumArea next = before.resized(sectors * SectorRange.SECTOR_BYTES);
+    long needed = next.end() / SectorRange.SECTOR_BYTES;
+    // A refusal must come before the copying, which may overwrite the old pages.
+    parts.cluster().changeChecksums(needed, () -> {});
+    if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
+      throw ArrayException.failed(
+          "another node has changed the size or the checksums meanwhile; try again");
+    }
+    var move =
+        new ChecksumMove(
+            on,
+            parts.env().io(),
+            parts.members(),
+            parts.writes(),
+            parts.uuid(),
+            parts.cluster().slot(),
+            new Label(next, verifiesAll()));
+    on.keeper().freeze(true);
+    try {
+      move.copyPages();
+      superblocks.resizeListener(Optional.of(move));
+      parts.cluster().changeChecksums(needed, grow::run);
+    } finally {
+      superblocks.resizeListener(Optional.empty());
+      if (move.overlaps() && !on.area().equals(next)) {
+        forget(SectorRange.coveringBytes(0, arrayBytes()));
+      }
+      on.keeper().freeze(false);
+      work.wake();
+    }
+  }
+
+  /**
+   * Shrinks the array. The new area lies in what is client data until the size has changed, so all
+   * checksums are computed again. A crash in between leaves them off, which the next assembly
+   * reports.
+   */
+  void whileShrinking(IoTask resize) throws IOException {
+
     ChecksumArea before = kept.orElseThrow().area();
     superblocks.checksumsPending(true);
     try {
@@ -376,13 +449,105 @@ public final class Checksums {
     }
   }
 
+  private static Verify verifyOf(Label label) {
+    return label.verifiesAll() ? Verify.ALL : Verify.CACHED;
+  }
+
+  @Override
+  public int slot() {
+    return parts.cluster().slot();
+  }
+
+  @Override
+  public boolean isEnabled() {
+    return kept.isPresent();
+  }
+
+  @Override
+  public BitSet writtenBlocks(long first, int count) {
+    var all = new BitSet();
+    all.set(0, count);
+    return kept.filter(on -> first < on.area().blocks())
+        .map(on -> on.lookup().writtenBlocks(first, count))
+        .orElse(all);
+  }
+
+  @Override
+  public OptionalInt prepareChange(long neededSectors) throws IOException {
+    labelMayChange = true;
+    for (Leg leg : parts.members().current().notFaulty()) {
+      if (neededSectors > 0 && leg.member().measure() < neededSectors) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    return OptionalInt.empty();
+  }
+
+  /**
+   * Adopts the state in superblocks that another node has written. I/O is held.
+   *
+   * @param enabled whether they say that checksums are maintained
+   */
+  void follow(boolean enabled, MemberSet next) throws IOException {
+    if (!enabled) {
+      kept.ifPresent(on -> on.storage().close());
+      kept = Optional.empty();
+    } else if (kept.isEmpty() || labelMayChange) {
+      Optional<Label> label =
+          parts.members().commits().reading(() -> ChecksumStorage.labels(parts, next)).stream()
+              .findFirst();
+      label.ifPresent(one -> verify = verifyOf(one));
+      if (kept.isEmpty()) {
+        beginMarking(
+            label
+                .orElseThrow(() ->
+                    ArrayException.failed(
+                        "another node has turned checksums on, but this node cannot read their label"))
+                .area());
+      }
+    }
+    labelMayChange = false;
+    long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;
+    kept.filter(on -> on.area().arrayBytes() < bytes)
+        .ifPresent(on -> {
+          int firstNewPage = on.area().pageOf(on.area().blocks());
+          on.table().grow(on.area().resized(bytes), false);
+          on.coverage().markedByPeer(firstNewPage);
+        });
+    superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+  }
+
+  private void beginMarking(ChecksumArea area) {
+    KeptChecksums on = keep(area);
+    on.coverage().markedByPeer(0);
+    kept = Optional.of(on);
+    // Writes that wait at the gate were prepared without checksums.
+    parts.ranges().inUse().forEach(on.table()::invalidate);
+  }
+
   /** Takes over the marks of a slot whose node can write no more. */
   void adopt(int slot) throws IOException {
     KeptChecksums on = kept.orElse(null);
     if (on != null) {
       on.keeper().load(slot);
       on.keeper().replace(List.of(slot));
+      recoverFromMove(on);
     }
+  }
+
+  /**
+   * The node may have died in a {@link ChecksumMove} that overwrote pages and the marks of unused
+   * slots.
+   */
+  private void recoverFromMove(KeptChecksums on) throws IOException {
+    Set<Integer> inUse = parts.cluster().otherSlots();
+    for (int unused : otherSlots()) {
+      if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
+        on.keeper().load(unused);
+        on.keeper().replace(List.of(unused));
+      }
+    }
+    on.coverage().rescan();
   }
 
   /** As {@link ChecksumKeeper#copyFrom}; the label comes last. */

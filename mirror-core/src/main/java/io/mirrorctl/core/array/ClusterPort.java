@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
+import java.util.BitSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -125,12 +126,25 @@ public interface ClusterPort {
   default void redo(RedoUse use) throws IOException {}
 
   /**
-   * The array gets checksums or loses them: no node can begin to use it until {@link
-   * #keepsChecksums} is called.
+   * Runs a change of the checksums once every node has {@linkplain ChecksumControl#prepareChange
+   * prepared} for it. Meanwhile no other node joins, leaves or changes the members; the work itself
+   * may change them.
    *
-   * @throws ArrayException if another node has the array in use
+   * @throws IOException if a node refuses, in which case the work has not run
    */
-  default void changesChecksums() throws IOException {}
+  default void changeChecksums(long neededSectors, Work work) throws IOException {
+    work.run();
+  }
+
+  /**
+   * Asks the node of a slot for its {@link ChecksumControl#writtenBlocks}. It must be called within
+   * {@link #exclusively}.
+   *
+   * @return empty if no node replies for that slot
+   */
+  default Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
+    return Optional.empty();
+  }
 
   /**
    * From now on only nodes can begin to use the array that know whether it has checksums.

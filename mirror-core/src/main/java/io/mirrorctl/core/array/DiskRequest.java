@@ -304,7 +304,7 @@ abstract class DiskRequest extends HangDetector.Sent implements Runnable {
 
     @Override
     void call() throws IOException {
-      disk.unguarded().write(offset, copy == null ? bytes.callers() : copy.duplicate(), options);
+      disk.unguarded().write(offset, copy == null ? bytes.source() : copy.duplicate(), options);
     }
 
     @Override

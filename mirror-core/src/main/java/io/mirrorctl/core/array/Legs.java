@@ -58,7 +58,7 @@ final class Legs {
 
     @Override
     public void on(Leg leg) throws IOException {
-      leg.member().write(offset, bytes.callers(), options);
+      leg.member().write(offset, bytes.source(), options);
     }
 
     @Override

@@ -361,13 +361,23 @@ public final class MirrorArray implements Closeable {
   @Override
   public void close() throws IOException {
     aboutToClose();
-    try {
-      use.end();
+    try (Closeable _ = use::end) {
+      if (!parts.isShared() && !parts.gate().isClosed()) {
+        finishChecksums();
+      }
     } finally {
       if (!parts.isShared()) { // A shared array stores the causes before each change.
         parts.members().failures().flush();
       }
     }
+  }
+
+  /**
+   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link
+   * #close} does this unless the array is shared; then it must precede the taking of the token.
+   */
+  public void finishChecksums() {
+    new FinalFill(checksums.work(), scrubbing, parts.cluster(), parts.env().ticker()).run();
   }
 
   /** Whether it was closed with all that its clients had written on stable storage. */

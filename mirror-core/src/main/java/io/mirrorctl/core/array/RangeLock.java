@@ -2,12 +2,14 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Stream;
 
 /**
  * Gives ranges of the array to one user at a time, in the order of asking (invariant I12): a write,
@@ -54,6 +56,26 @@ final class RangeLock {
 
     SectorRange range() {
       return range;
+    }
+
+    /**
+     * Releases the range, runs the task, and then waits for the range again, even if the task
+     * fails.
+     */
+    @SuppressWarnings("WaitNotInLoop") // The loop is in acquire.
+    void releaseDuring(IoTask task) throws IOException {
+      release(this);
+      try {
+        task.run();
+      } finally {
+        var _ =
+            acquire(
+                this,
+                condition -> {
+                  condition.awaitUninterruptibly();
+                  return true;
+                });
+      }
     }
 
     @Override
@@ -137,6 +159,16 @@ final class RangeLock {
         }
       }
       return Optional.of(mine);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns all ranges that are held or waited for. */
+  List<SectorRange> inUse() {
+    lock.lock();
+    try {
+      return queue.stream().flatMap(hold -> Stream.of(hold.range, hold.second)).toList();
     } finally {
       lock.unlock();
     }

@@ -15,7 +15,7 @@ public final class RefusedElsewhere extends IOException {
   /**
    * @param reason of the other node, for people
    */
-  RefusedElsewhere(int slot, String reason) {
+  public RefusedElsewhere(int slot, String reason) {
     this(slot, reason, false);
   }
 

@@ -62,11 +62,11 @@ final class Resizing {
   /** See {@link Members#growSize}. */
   void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
     parts.checkWritable();
-    if (checksums.kept().isEmpty()) {
+    if (checksums.kept().isEmpty() || sectors > members.current().sizeSectors()) {
       resizeNow(sectors, force, assumeClean);
     } else if (check(members.current(), sectors, force).syncSizeSectors()
         != members.current().sizeSectors()) {
-      checksums.whileResizing(() -> resizeNow(sectors, force, assumeClean));
+      checksums.whileShrinking(() -> resizeNow(sectors, force, assumeClean));
     }
   }
 
@@ -77,7 +77,7 @@ final class Resizing {
           MemberSet set = members.current();
           BitmapGeometry next = check(set, sectors, force);
           if (sectors > set.sizeSectors()) {
-            grow(set, next, assumeClean);
+            checksums.whileGrowing(sectors, () -> grow(set, next, assumeClean));
           } else if (sectors < set.sizeSectors()) {
             shrink(set, next);
           }
@@ -214,6 +214,10 @@ final class Resizing {
       boolean covered = parts.bitmap().geometry().syncSizeSectors() >= sectors;
       if (now.sizeSectors() != before.sizeSectors() || !covered) {
         throw ArrayException.failed("another node has changed the size meanwhile; try again");
+      }
+      if (checksums.isEnabled()
+          && parts.superblocks().resizeListener(now, now.withSize(sectors)).isEmpty()) {
+        throw ArrayException.failed("another node has changed the checksums meanwhile; try again");
       }
       redo.checkNone(); // again, as it may have been taken meanwhile
       return now.withSize(sectors);

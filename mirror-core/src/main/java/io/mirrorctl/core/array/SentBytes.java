@@ -23,6 +23,9 @@ final class SentBytes {
   @GuardedBy("this")
   private int requests;
 
+  @GuardedBy("this")
+  private boolean pinned;
+
   /**
    * @param callers from its position to its limit; changes only when nothing more is sent of it
    */
@@ -31,9 +34,29 @@ final class SentBytes {
     this.buffers = buffers;
   }
 
-  /** The caller's own buffer, for uses that have ended when the caller continues. */
-  ByteBuffer callers() {
-    return callers.duplicate();
+  /**
+   * Returns the bytes, for uses that end before the write does: the pinned copy, or else the
+   * caller's buffer.
+   */
+  synchronized ByteBuffer source() {
+    return (pinned ? copy : callers).duplicate();
+  }
+
+  /**
+   * Copies the bytes now, so that a checksum and all members see the same ones until {@link
+   * #unpin}.
+   */
+  synchronized void pin() {
+    var _ = take();
+    pinned = true;
+  }
+
+  /** Ends a {@link #pin}, if there is one. */
+  synchronized void unpin() {
+    if (pinned) {
+      pinned = false;
+      giveBack();
+    }
   }
 
   int length() {

@@ -52,6 +52,10 @@ final class SetSwitch implements SetCommits.Durability {
     if (failures.isEmpty()) {
       failures = changeBitmap(next);
     }
+    if (failures.isEmpty()) {
+      failures =
+          superblocks.resizeListener(before, next).map(one -> one.resizing(next)).orElse(List.of());
+    }
     return failures.isEmpty() ? superblocks.catchUp(next) : failures;
   }
 
@@ -157,6 +161,7 @@ final class SetSwitch implements SetCommits.Durability {
         parts.happened(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }
+    superblocks.resizeListener(before, after).ifPresent(Superblocks.ResizeListener::resized);
     parts.proposed().made(after);
     parts.happened(new ArrayEvent.SuperblocksWritten(after.events()));
     parts.syncGate().wake();

@@ -152,6 +152,11 @@ final class Settlement {
     return freshest.events();
   }
 
+  /** Returns whether the freshest superblock says that checksums are maintained. */
+  boolean keepsChecksums() {
+    return freshest.keepsChecksums();
+  }
+
   /** resync_offset of the freshest superblock, in sectors. */
   long resyncOffset() {
     return freshest.resyncOffset();

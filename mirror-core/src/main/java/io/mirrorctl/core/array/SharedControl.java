@@ -319,6 +319,7 @@ final class SharedControl implements ArrayControl {
   private void goBy(Settlement settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();
     settlement.takeOver();
+    checksums.follow(settlement.keepsChecksums(), next);
     if (next.sizeSectors() != before.sizeSectors()) {
       resizeSlot(next);
     }
@@ -441,5 +442,10 @@ final class SharedControl implements ArrayControl {
   @Override
   public void halt(String reason) {
     parts.halt(reason);
+  }
+
+  @Override
+  public ChecksumControl checksums() {
+    return checksums;
   }
 }

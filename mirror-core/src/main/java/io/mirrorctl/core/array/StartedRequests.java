@@ -65,14 +65,15 @@ final class StartedRequests {
     if (held.isEmpty()) {
       return false;
     }
+    var write = new Legs.Write(offset, from, transfer.isDurable());
     boolean started = false;
     try {
-      Optional<CountedWrite> toCount = data.toCount(offset, from);
+      Optional<CountedWrite> toCount = data.toCount(write);
       started =
-          toCount.isPresent()
-              && new Write(held.get(), toCount.get(), offset, from, transfer).start(batch);
+          toCount.isPresent() && new Write(held.get(), toCount.get(), write, transfer).start(batch);
     } finally {
       if (!started) {
+        write.bytes().unpin();
         held.get().close();
       }
     }
@@ -83,20 +84,13 @@ final class StartedRequests {
   private final class Write implements MemberWrite.Acknowledgement, FirstWrite {
     private final RangeLock.Hold held;
     private final CountedWrite counted;
-    private final long offset;
-    private final ByteBuffer from;
+    private final Legs.Write write;
     private final Transfer transfer;
 
-    private Write(
-        RangeLock.Hold held,
-        CountedWrite counted,
-        long offset,
-        ByteBuffer from,
-        Transfer transfer) {
+    private Write(RangeLock.Hold held, CountedWrite counted, Legs.Write write, Transfer transfer) {
       this.held = held;
       this.counted = counted;
-      this.offset = offset;
-      this.from = from;
+      this.write = write;
       this.transfer = transfer;
     }
 
@@ -124,7 +118,7 @@ final class StartedRequests {
               counted.range(),
               MemberWrite.Durable.of(transfer.isDurable()),
               () -> counted.end(false),
-              new Legs.Write(offset, from, transfer.isDurable()));
+              write);
     }
 
     @Override
@@ -147,10 +141,11 @@ final class StartedRequests {
 
     /** Waits for what it has to wait for. Its range was never let go, nor is it before the end. */
     private void goOn() {
+      write.bytes().unpin();
       Transfer.Outcome outcome = Transfer.Outcome.UNFINISHED;
       try {
         if (transfer.mayBegin()) {
-          data.goOnWriting(offset, from.duplicate(), transfer.isDurable());
+          data.goOnWriting(write.offset(), write.bytes().source(), transfer.isDurable());
           outcome = Transfer.Outcome.DONE;
         }
       } catch (IOException e) {
@@ -168,6 +163,7 @@ final class StartedRequests {
         counted.done();
       } finally {
         held.close();
+        write.bytes().unpin();
         transfer.ended(Transfer.Outcome.DONE);
       }
     }
@@ -176,6 +172,7 @@ final class StartedRequests {
     public void failed(IOException cause) {
       counted.failed(cause);
       held.close();
+      write.bytes().unpin();
       transfer.ended(failure(cause));
     }
   }
@@ -279,7 +276,7 @@ final class StartedRequests {
       if (good && data.checksums().passes(part.offset(), into)) {
         end(Transfer.Outcome.DONE);
       } else {
-        env.ioWhenPossible(() -> end(again(failure)));
+        env.ioWhenPossible(() -> end(again(failure, good)));
       }
     }
 
@@ -293,14 +290,24 @@ final class StartedRequests {
       }
     }
 
-    private Transfer.Outcome again(@Nullable Throwable thrown) {
+    /**
+     * Completes the read on a thread.
+     *
+     * @param isRead whether the data only remains to be verified
+     */
+    private Transfer.Outcome again(@Nullable Throwable thrown, boolean isRead) {
       try {
-        if (thrown != null && !(thrown instanceof LateException)) {
+        if (isRead) {
+          data.checksums().verify(part.offset(), into, held.isPresent());
+        } else if (thrown != null && !(thrown instanceof LateException)) {
           repair.read(
               Legs.Failure.of(part.leg(), thrown), part.offset(), into.slice(), held.isPresent());
           data.checksums().verify(part.offset(), into, held.isPresent());
         } else {
           data.read(part.offset(), into.duplicate(), held.isPresent());
+        }
+        if (held.isPresent() && data.checksums().verifyHeld(held.get(), part.offset(), into)) {
+          data.read(part.offset(), into.duplicate(), true);
         }
         return Transfer.Outcome.DONE;
       } catch (IOException e) {

@@ -28,7 +28,20 @@ import java.util.Optional;
  * before the call returns (invariant I5).
  */
 final class Superblocks {
+  /**
+   * Metadata whose location depends on the size in the superblocks. Both calls occur while I/O is
+   * held.
+   */
+  interface ResizeListener {
+    /** Called before superblocks with another size are written. Returns the members that failed. */
+    List<Legs.Failure> resizing(MemberSet next);
+
+    /** Called when this node has switched to the new size. */
+    void resized();
+  }
+
   private final Env env;
+  private volatile Optional<ResizeListener> resizeListener = Optional.empty();
   private volatile SectorSize sectorSize;
   private volatile BitmapKind kind;
   private volatile Optional<BitmapChange> bitmapChange = Optional.empty();
@@ -60,6 +73,15 @@ final class Superblocks {
   /** What all superblocks say from now on: see {@link Superblock#keepsChecksums}. */
   void keepsChecksums(Optional<ChecksumArea> area) {
     checksums = area;
+  }
+
+  void resizeListener(Optional<ResizeListener> listener) {
+    resizeListener = listener;
+  }
+
+  /** Returns the listener, if there is one and the two sets differ in size. */
+  Optional<ResizeListener> resizeListener(MemberSet before, MemberSet next) {
+    return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
   }
 
   /** Which bitmap the superblocks record from now on. */
@@ -326,7 +348,9 @@ final class Superblocks {
     long room =
         member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
     return checksums
-        .map(area -> area.end() / SectorRange.SECTOR_BYTES)
+        .map(area ->
+            area.resized(set.sizeSectors() * SectorRange.SECTOR_BYTES).end()
+                / SectorRange.SECTOR_BYTES)
         .filter(end -> end <= room)
         .orElse(set.sizeSectors());
   }

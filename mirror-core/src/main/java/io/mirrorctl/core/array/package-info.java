@@ -55,6 +55,12 @@
  *       {@code KeptChecksums}. {@code ChecksumRequests} notes and verifies, {@code ChecksumWork}
  *       fills, {@code ChecksumKeeper} stores, and {@code ChecksumLookup} finds them, in {@code
  *       ChecksumStorage}. {@code Verifier} decides which member is right.
+ *   <li><b>Checksums of shared arrays.</b> {@code SharedReads} verifies reads with a {@code
+ *       MemberComparison}. {@code PeerWrites} asks the {@code ChecksumControl} of other nodes what
+ *       they have written.
+ *   <li><b>Maintenance of checksums.</b> {@code ChecksumCoverage} finds missing values, {@code
+ *       FinalFill} runs before a stop, {@code ChecksumMove} follows a grow, and {@code
+ *       PageReadThrottle} limits page reads.
  *   <li><b>Atomic writes.</b> {@code AtomicWrites} keeps each in a {@code RedoPlace} of {@code
  *       ArrayRedo}. {@code RedoReplay} finishes them after a crash, and {@code RedoTakeover} after
  *       the death of a node.

@@ -4,6 +4,7 @@ import static io.mirrorctl.core.checksum.BlockValues.NONE;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
+import com.google.common.collect.Sets;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.ChecksumArea;
@@ -12,6 +13,7 @@ import java.util.BitSet;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -20,27 +22,47 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's marks, its <em>notes</em>, which are values that their pages do not have yet, and a
- * cache of pages. A page is in one of three states:
+ * This node's marks, what it knows about the marked pages ({@link PageNotes}), and a cache of
+ * pages. A page is in one of three states:
  *
  * <ul>
- *   <li>not marked: the page on the members counts
- *   <li>marked and <em>pending</em>: it can be put together from notes, and from the page on the
- *       members if that counted before them
- *   <li>marked and <em>unknown</em>: only its notes count, and the rest has to be read from the
- *       data
+ *   <li>Unmarked: the stored page is valid.
+ *   <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> or
+ *       are <em>stale</em>. It is <em>pending</em> while it has something to store.
+ *   <li>Marked and <em>unknown</em>: only its notes are valid.
  * </ul>
  *
- * <p>Contract: a page with a note is marked, and a mark goes only by {@link #stored}. Notes and
- * cache each keep to a budget. Beyond it pages become unknown: that costs coverage, never truth.
+ * <p>Filling computes the values of stale blocks and unknown pages from the data.
  *
- * <p>Threading: any thread; no method waits for anything but another one.
+ * <p>Contract: only {@link #stored} removes a mark. Notes and cache each have a budget, beyond
+ * which pages become unknown. That reduces the coverage, but never yields an incorrect value.
+ *
+ * <p>Threading: any thread. No method performs I/O.
  */
 public final class ChecksumTable {
-  private final ChecksumArea area;
+  /** Stale blocks that are at most this far apart are filled with one read. */
+  private static final int MAX_GAP_BLOCKS = 32;
+
+  private volatile ChecksumArea area;
   private final long budgetBytes;
+  private final long cachePages;
   private final BitSet marked = new BitSet();
   private final BitSet pending = new BitSet();
+  private final BitSet unknown = new BitSet();
+
+  /** The pages that are unknown or have stale blocks. */
+  private final BitSet unfilled = new BitSet();
+
+  /**
+   * The pages that were unfilled at the last call of {@link #age} and have not been stored since.
+   */
+  private final BitSet aging = new BitSet();
+
+  /** The pages that were already aging at that call. */
+  private final BitSet overdue = new BitSet();
+
+  /** The number of blocks without a value, for each stored page that is known to have some. */
+  private final Map<Integer, Integer> gaps = new HashMap<>();
 
   /** Blocks of marks that have changed since they were last handed out. */
   private final BitSet changed = new BitSet();
@@ -50,16 +72,80 @@ public final class ChecksumTable {
   private long noteBytes;
 
   /**
-   * A table in which no page is marked.
+   * Creates a table in which no page is marked.
    *
-   * @param budgetBytes for notes, and as much for the cache
+   * @param budgetBytes the memory for notes and stale blocks
+   * @param cacheBytes the memory for cached pages
    */
-  public ChecksumTable(ChecksumArea area, long budgetBytes) {
+  public ChecksumTable(ChecksumArea area, long budgetBytes, long cacheBytes) {
     this.area = area;
     this.budgetBytes = budgetBytes;
+    this.cachePages = cacheBytes / BLOCK_BYTES;
   }
 
-  /** These blocks were written. */
+  /** Returns the current area, which changes when the array grows. */
+  public ChecksumArea area() {
+    return area;
+  }
+
+  /**
+   * Switches to the area of a larger array.
+   *
+   * @param fillsNewBlocks whether this node, rather than another one, computes the new values
+   */
+  public synchronized void grow(ChecksumArea larger, boolean fillsNewBlocks) {
+    SectorRange added =
+        SectorRange.coveringBytes(area.arrayBytes(), larger.arrayBytes() - area.arrayBytes());
+    int last = area.pages() - 1;
+    area = larger;
+    PageNotes own = notes.get(last);
+    if (own != null) {
+      own.extend(larger.valuesOf(last));
+      noted(last, own, own.bytes());
+    }
+    if (fillsNewBlocks) {
+      invalidate(added);
+    }
+    cache.clear();
+  }
+
+  /**
+   * Makes the blocks that the range touches stale. Other blocks of their pages keep their values.
+   */
+  public synchronized void invalidate(SectorRange range) {
+    long first = range.startBytes() / BLOCK_BYTES;
+    long end =
+        Math.min(area.blocks(), Math.ceilDiv(range.end(), BLOCK_BYTES / SectorRange.SECTOR_BYTES));
+    for (long block = first; block < end; ) {
+      int page = area.pageOf(block);
+      long start = (long) page * area.valuesPerPage();
+      invalidate(page, (int) (block - start), (int) Math.min(end - start, area.valuesPerPage()));
+      block = start + area.valuesPerPage();
+    }
+  }
+
+  private void invalidate(int page, int from, int to) {
+    if (unknown.get(page) && !notes.containsKey(page)) {
+      return;
+    }
+    PageNotes own = open(page);
+    int before = own.bytes();
+    own.invalidate(from, to);
+    noted(page, own, before);
+    if (noteBytes > budgetBytes || own.staleBlocks() == area.valuesOf(page)) {
+      forget(page, page + 1);
+    }
+  }
+
+  /** Returns whether this node may have written the block since it stored the block's page. */
+  public synchronized boolean isWritten(long block) {
+    int page = area.pageOf(block);
+    int index = (int) (block % area.valuesPerPage());
+    PageNotes own = notes.get(page);
+    return unknown.get(page) || (own != null && (own.isStale(index) || own.has(index)));
+  }
+
+  /** Records the values of written blocks. A block that was only partly written becomes stale. */
   public synchronized void note(BlockValues written) {
     long end = Math.min(written.end(), area.blocks());
     for (long block = written.first(); block < end; ) {
@@ -72,7 +158,12 @@ public final class ChecksumTable {
       PageNotes own = open(page);
       int before = own.bytes();
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
-        own.put((int) (block - start), written.get(block));
+        int index = (int) (block - start);
+        if (written.get(block) == NONE) {
+          own.invalidate(index, index + 1);
+        } else {
+          own.put(index, written.get(block));
+        }
       }
       noted(page, own, before);
       if (noteBytes > budgetBytes) {
@@ -107,14 +198,22 @@ public final class ChecksumTable {
 
   private boolean lacksNote(int page, int index) {
     PageNotes own = notes.get(page);
-    return isUnknown(page) && (own == null || !own.has(index));
+    return own == null
+        ? unknown.get(page)
+        : own.isStale(index) || (unknown.get(page) && !own.has(index));
   }
 
-  /** Has a page that counts written again, as a member's copy of it is damaged. */
-  public synchronized void rewrite(int page) {
+  /**
+   * Makes a valid page pending, because a member's copy of it is damaged.
+   *
+   * @param whenFilling whether pages are stored only by filling, so that this one counts as
+   *     unfilled
+   */
+  public synchronized void rewrite(int page, boolean whenFilling) {
     if (!marked.get(page)) {
       PageNotes own = open(page);
       noted(page, own, own.bytes());
+      unfilled.set(page, whenFilling);
     }
   }
 
@@ -131,9 +230,9 @@ public final class ChecksumTable {
 
   private void noted(int page, PageNotes own, int bytesBefore) {
     noteBytes += own.bytes() - bytesBefore;
-    if (own.isComplete()) {
-      pending.set(page);
-    }
+    pending.set(page, own.isPending());
+    unknown.set(page, !own.isComplete());
+    unfilled.set(page, !own.isComplete() || own.nextStale(0) >= 0);
   }
 
   private void mark(int page) {
@@ -157,14 +256,24 @@ public final class ChecksumTable {
     for (int page = first; page < end; page++) {
       dropNotes(page);
       mark(page);
+      unknown.set(page);
+      unfilled.set(page);
     }
   }
 
-  /** The same for all pages with notes. */
+  /** Discards all notes, so that their values are computed again. */
   public synchronized void forgetNotes() {
-    notes.clear();
-    pending.clear();
-    noteBytes = 0;
+    for (int page : List.copyOf(notes.keySet())) {
+      PageNotes own = notes.get(page);
+      if (!own.amends()) {
+        forget(page, page + 1);
+      } else if (pending.get(page)) {
+        int before = own.bytes();
+        own.invalidateNotes();
+        noted(page, own, before);
+        unfilled.set(page);
+      }
+    }
   }
 
   private void dropNotes(int page) {
@@ -202,7 +311,7 @@ public final class ChecksumTable {
 
   /** Whether the cache has room for all pages. */
   public boolean cachesAll() {
-    return area.pages() <= budgetBytes / BLOCK_BYTES;
+    return area.pages() <= cachePages;
   }
 
   /**
@@ -233,7 +342,7 @@ public final class ChecksumTable {
   /** The members have this page now. */
   public synchronized void cache(int index, Page page) {
     cache.put(index, page);
-    if (cache.size() > budgetBytes / BLOCK_BYTES) {
+    if (cache.size() > cachePages) {
       cache.pollFirstEntry();
     }
   }
@@ -256,12 +365,14 @@ public final class ChecksumTable {
     private final Page page;
     private final PageNotes from;
     private final long changes;
+    private final long number;
 
     private Draft(int index, Page page, PageNotes from) {
       this.index = index;
       this.page = page;
       this.from = from;
       this.changes = from.changes();
+      this.number = from.nextDraft();
     }
 
     /** What the members are to get. */
@@ -287,13 +398,52 @@ public final class ChecksumTable {
     return Optional.of(new Draft(index, new Page(newest.number() + 1, values.build()), own));
   }
 
-  /** The page is durable on all members. Its mark goes, unless something has changed since. */
+  /**
+   * Records that a draft is durable on all members. The mark is removed if nothing is left to
+   * store.
+   */
   public synchronized void stored(Draft draft) {
-    if (notes.get(draft.index) == draft.from && draft.from.changes() == draft.changes) {
+    PageNotes own = notes.get(draft.index);
+    if (own != draft.from) {
+      return;
+    }
+    aging.clear(draft.index);
+    overdue.clear(draft.index);
+    if (own.nextStale(0) < 0 && draft.from.changes() == draft.changes) {
       dropNotes(draft.index);
       marked.clear(draft.index);
+      unfilled.clear(draft.index);
       changed.set(draft.index / MARKS_PER_BLOCK);
+    } else {
+      int before = own.bytes();
+      own.rebase(draft.number, draft.page);
+      noted(draft.index, own, before);
     }
+    countGaps(draft.index, draft.page);
+  }
+
+  /** Records how many blocks lack a value in a stored page. */
+  public synchronized void countGaps(int page, Page stored) {
+    int count = gapsIn(page, stored).cardinality();
+    gaps.compute(page, (_, _) -> count == 0 ? null : count);
+  }
+
+  /** Makes the blocks stale that lack a value in a stored page, so that filling computes them. */
+  public synchronized void invalidateGaps(int page, Page stored) {
+    gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
+    gaps.remove(page);
+  }
+
+  private BitSet gapsIn(int page, Page stored) {
+    var found = new BitSet();
+    PageNotes own = notes.get(page);
+    int blocks = unknown.get(page) ? 0 : area.valuesOf(page);
+    for (int index = 0; index < blocks; index++) {
+      if (stored.value(index) == NONE && (own == null || !(own.has(index) || own.isStale(index)))) {
+        found.set(index);
+      }
+    }
+    return found;
   }
 
   /** The first pending page from this one on; -1 if there is none. */
@@ -301,24 +451,80 @@ public final class ChecksumTable {
     return pending.nextSetBit(from);
   }
 
-  /** The first unknown page from this one on; -1 if there is none. */
-  public synchronized int nextUnknown(int from) {
-    int page = marked.nextSetBit(from);
-    while (page >= 0 && pending.get(page)) {
-      page = marked.nextSetBit(pending.nextClearBit(page));
+  /** Returns the first page at or after this one that has to be filled, or -1. */
+  public synchronized int nextUnfilled(int from) {
+    return unfilled.nextSetBit(from);
+  }
+
+  /** Returns the first sectors of a page, at or after the given one, that filling has to read. */
+  public synchronized Optional<SectorRange> unfilledIn(int page, long fromSector) {
+    SectorRange all = area.rangeOf(page);
+    long start = Math.max(fromSector, all.start());
+    if (!unfilled.get(page) || start >= all.end()) {
+      return Optional.empty();
     }
-    return page;
+    PageNotes own = notes.get(page);
+    if (own == null || unknown.get(page) || own.nextStale(0) < 0) {
+      return Optional.of(new SectorRange(start, all.end()));
+    }
+    int first =
+        own.nextStale(
+            (int) Math.ceilDiv((start - all.start()) * SectorRange.SECTOR_BYTES, BLOCK_BYTES));
+    if (first < 0) {
+      return Optional.empty();
+    }
+    int last = first;
+    for (int next = first;
+        next >= 0 && next - last <= MAX_GAP_BLOCKS;
+        next = own.nextStale(next + 1)) {
+      last = next;
+    }
+    return Optional.of(
+        SectorRange.coveringBytes(
+            all.startBytes() + (long) first * BLOCK_BYTES, (last - first + 1L) * BLOCK_BYTES));
   }
 
-  private boolean isUnknown(int page) {
-    return marked.get(page) && !pending.get(page);
+  public synchronized boolean isUnknown(int page) {
+    return unknown.get(page);
   }
 
-  /** All unknown pages. */
+  /** Returns all unknown pages. */
   public synchronized BitSet unknown() {
-    var unknown = (BitSet) marked.clone();
-    unknown.andNot(pending);
-    return unknown;
+    return (BitSet) unknown.clone();
+  }
+
+  /**
+   * Ends a period. A page that stays unfilled for a whole period becomes {@linkplain #isOverdue
+   * overdue}.
+   */
+  public synchronized void age() {
+    overdue.or(aging);
+    aging.or(unfilled);
+  }
+
+  /** Returns whether the page should be filled even though clients keep writing near it. */
+  public synchronized boolean isOverdue(int page) {
+    return overdue.get(page);
+  }
+
+  /** Returns the number of blocks without a value, counting all blocks of the given pages. */
+  public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
+    BitSet whole = unknown();
+    whole.or(uncoveredPages.get(0, area.pages()));
+    int last = area.pages() - 1;
+    long blocks =
+        (long) whole.get(0, last).cardinality() * area.valuesPerPage()
+            + (whole.get(last) ? area.valuesOf(last) : 0);
+    for (int page : Sets.union(notes.keySet(), gaps.keySet())) {
+      if (!whole.get(page)) {
+        PageNotes own = notes.get(page);
+        blocks +=
+            Math.min(
+                area.valuesOf(page),
+                gaps.getOrDefault(page, 0) + (own == null ? 0 : own.staleBlocks()));
+      }
+    }
+    return blocks;
   }
 
   /** Whether notes take more than half of their budget. */

@@ -1,9 +1,14 @@
 package io.mirrorctl.core.checksum;
 
+import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.util.Arrays;
+import java.util.BitSet;
+import org.jspecify.annotations.Nullable;
 
 /**
- * The values that a page on the members does not have yet, by the index of their block in the page.
+ * The differences between a stored page and the data. A <em>note</em> is a value that the page does
+ * not have yet. A <em>stale</em> block was written without a known value, which has to be computed
+ * from the data. Blocks are identified by their index in the page.
  *
  * <p>Threading: guarded by the table.
  */
@@ -11,8 +16,15 @@ final class PageNotes {
   /** About what one of these and its place in a map take without notes. */
   private static final int OWN_BYTES = 120;
 
-  private final int blocks;
-  private final boolean amends;
+  private static final int BIT_SET_BYTES = 40;
+
+  private int blocks;
+  private boolean amends;
+
+  /** The stale blocks, or null if there are none. Staleness overrides a note. */
+  private @Nullable BitSet stale;
+
+  private long drafts;
 
   /** Rising. */
   private short[] indexes = new short[2];
@@ -40,13 +52,14 @@ final class PageNotes {
     return amends || count == blocks;
   }
 
-  /** Rises with each note. */
+  /** Returns a counter that increases with each note and each invalidation. */
   long changes() {
     return changes;
   }
 
   int bytes() {
-    return OWN_BYTES + values.length * (Short.BYTES + Integer.BYTES);
+    int staleBytes = stale == null ? 0 : BIT_SET_BYTES + stale.size() / Byte.SIZE;
+    return OWN_BYTES + staleBytes + values.length * (Short.BYTES + Integer.BYTES);
   }
 
   boolean has(int index) {
@@ -55,6 +68,9 @@ final class PageNotes {
 
   /** The note of a block, or else this value. */
   int get(int index, int otherwise) {
+    if (isStale(index)) {
+      return BlockValues.NONE;
+    }
     int place = find(index);
     return place >= 0 ? values[place] : otherwise;
   }
@@ -68,6 +84,77 @@ final class PageNotes {
       indexes[place] = (short) index;
     }
     values[place] = value;
+    if (stale != null) {
+      stale.clear(index);
+      stale = stale.isEmpty() ? null : stale;
+    }
+  }
+
+  /** Makes the blocks from the first index up to the second one stale. */
+  void invalidate(int from, int to) {
+    changes++;
+    if (stale == null) {
+      stale = new BitSet(blocks);
+    }
+    stale.set(from, to);
+  }
+
+  boolean isStale(int index) {
+    return stale != null && stale.get(index);
+  }
+
+  /** Returns the first stale block at or after the index, or -1. */
+  int nextStale(int from) {
+    return stale == null ? -1 : stale.nextSetBit(from);
+  }
+
+  int staleBlocks() {
+    return stale == null ? 0 : stale.cardinality();
+  }
+
+  /** Returns whether the page can be stored, and whether it is worthwhile before it is filled. */
+  boolean isPending() {
+    return isComplete() && (count > 0 || stale == null);
+  }
+
+  /** Turns every note into a stale block. */
+  void invalidateNotes() {
+    for (int place = 0; place < count; place++) {
+      invalidate(indexes[place], indexes[place] + 1);
+    }
+    truncate(0);
+  }
+
+  /** Returns the number of a new draft of the page, which supersedes all earlier ones. */
+  long nextDraft() {
+    return ++drafts;
+  }
+
+  /** Drops the notes that a durable draft contains, unless a later draft may have replaced it. */
+  void rebase(long draft, Page stored) {
+    if (draft != drafts) {
+      return;
+    }
+    int remaining = 0;
+    for (int place = 0; place < count; place++) {
+      if (!isStale(indexes[place]) && values[place] != stored.value(indexes[place])) {
+        indexes[remaining] = indexes[place];
+        values[remaining++] = values[place];
+      }
+    }
+    truncate(remaining);
+    amends = true;
+  }
+
+  private void truncate(int remaining) {
+    count = remaining;
+    indexes = Arrays.copyOf(indexes, Math.max(2, count));
+    values = Arrays.copyOf(values, indexes.length);
+  }
+
+  /** Sets the number of blocks after the array has grown. */
+  void extend(int newBlocks) {
+    blocks = newBlocks;
   }
 
   /** As {@link Arrays#binarySearch}; quick for a full page, and for notes that come in order. */

@@ -72,6 +72,11 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return Math.ceilDiv(arrayBytes, BLOCK_BYTES) * BLOCK_BYTES;
   }
 
+  /** Returns the area of the same array at another size. */
+  public ChecksumArea resized(long bytes) {
+    return new ChecksumArea(bytes, slots, valuesPerPage);
+  }
+
   /** How many blocks can have a value. */
   public long blocks() {
     return arrayBytes / BLOCK_BYTES;

@@ -30,6 +30,9 @@ final class FillAction implements SyncThread.Action {
    */
   private static final long REST_NANOS = TimeUnit.SECONDS.toNanos(30);
 
+  /** The speed limit charges at least this much for a range, because it costs a seek. */
+  private static final long MIN_RANGE_BYTES = 64 << 10;
+
   private final Scrubbing scrubbing;
   private final ChecksumWork work;
   private final boolean isShared;
@@ -91,7 +94,9 @@ final class FillAction implements SyncThread.Action {
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       work.checkpoint();
       SyncSpeed limits = thread.speed();
-      long rest = pace.restAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
+      long bytes =
+          batch.stream().mapToLong(range -> Math.max(MIN_RANGE_BYTES, range.lengthBytes())).sum();
+      long rest = pace.restAfter(bytes, limits);
       boolean goesOn = thread.rest(windows.rest(rest, position), limits, false, permit);
       boolean isOver =
           isShared
@@ -113,7 +118,7 @@ final class FillAction implements SyncThread.Action {
       if (unfilled.isEmpty() || (!batch.isEmpty() && unfilled.get().start() != at)) {
         break;
       }
-      SectorRange next = scrubbing.next(unfilled.get().start());
+      SectorRange next = scrubbing.next(unfilled.get().start()).intersection(unfilled.get());
       if (next.isEmpty()) {
         break;
       }
@@ -125,6 +130,9 @@ final class FillAction implements SyncThread.Action {
 
   private Optional<SectorRange> ahead(long from, long sectors) {
     return work.unfilled(from, sectors)
-        .flatMap(range -> scrubbing.ahead(range.start(), Math.min(sectors, range.length())));
+        .flatMap(range ->
+            scrubbing
+                .ahead(range.start(), Math.min(sectors, range.length()))
+                .map(range::intersection));
   }
 }

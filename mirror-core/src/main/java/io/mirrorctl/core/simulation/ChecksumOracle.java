@@ -112,6 +112,11 @@ public final class ChecksumOracle {
     return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
   }
 
+  /** Returns whether this many blocks at the start of the array have a valid value. */
+  public boolean isCovered(List<SimDisk> inSync, int blocks) {
+    return Arrays.stream(Arrays.copyOf(values(inSync), blocks)).allMatch(value -> value != 0);
+  }
+
   /** Whether the members have checksums, and no bit and no mark. */
   public boolean isUnmarked(List<SimDisk> inSync) {
     return layout(inSync)

@@ -34,7 +34,11 @@ final class ChecksumBench {
 
   /** Two members of a stopped array, all of whose blocks have checksums. */
   static List<SimDisk> covered(BitmapKind kind) throws IOException {
-    List<SimDisk> disks = List.of(disk(0), disk(1));
+    return covered(kind, List.of(disk(0), disk(1)));
+  }
+
+  /** Creates such an array on the given disks. */
+  static List<SimDisk> covered(BitmapKind kind, List<SimDisk> disks) throws IOException {
     ArrayCreation.plan(
             new ArrayCreation.Request(
                 "any:crash",

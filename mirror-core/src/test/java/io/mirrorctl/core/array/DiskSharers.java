@@ -11,6 +11,7 @@ import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -22,6 +23,7 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.awaitility.Awaitility;
@@ -190,7 +192,8 @@ final class DiskSharers implements AutoCloseable {
   void leave(TestNode node) throws IOException {
     node.leaving = true;
     node.close();
-    boolean dirty = node.array().parts().bitmap().dirtyChunks() > 0;
+    boolean dirty =
+        node.array().parts().bitmap().dirtyChunks() > 0 || node.array().checksums().hasMarks();
     synchronized (this) {
       if (view.remove(node.slot()) == null) {
         return;
@@ -228,7 +231,7 @@ final class DiskSharers implements AutoCloseable {
     }
     NodeLock.Ticket ticket = null;
     try {
-      if (!sender.joining) {
+      if (!sender.joining && !sender.changingChecksums) {
         ticket = token.acquire(sender);
       }
     } catch (InterruptedException e) {
@@ -519,5 +522,22 @@ final class DiskSharers implements AutoCloseable {
         node.close();
       }
     }
+  }
+
+  /**
+   * Runs an event when a node first reaches a step with this prefix. Returns whether it has run.
+   */
+  AtomicBoolean once(String prefix, IoTask event) {
+    var happened = new AtomicBoolean();
+    steps((_, step) -> {
+      if (step.startsWith(prefix) && !happened.getAndSet(true)) {
+        try {
+          event.run();
+        } catch (IOException e) {
+          throw new UncheckedIOException(e);
+        }
+      }
+    });
+    return happened;
   }
 }

@@ -63,7 +63,7 @@ class LostChecksumsTest {
       mirror
           .array()
           .checksums()
-          .whileResizing(() -> {
+          .whileShrinking(() -> {
             for (int i = 0; i < disks.size(); i++) {
               crashed.get(i).corrupt(0, disks.get(i).peek(0, (int) DISK_BYTES));
             }

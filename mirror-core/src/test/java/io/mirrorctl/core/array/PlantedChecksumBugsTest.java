@@ -100,8 +100,8 @@ class PlantedChecksumBugsTest {
                 "C8",
                 "a part of a block leaves the old value",
                 "checksum/ChecksumTable",
-                "own.put((int) (block - start), written.get(block));",
-                "if (written.get(block) != NONE) { own.put((int) (block - start), written.get(block)); }"),
+                "own.invalidate(index, index + 1);",
+                ""),
             "ChecksumCrashTest#afterPartsOfBlocksAndTrims",
             "I1"),
         new Sought(
@@ -173,12 +173,11 @@ class PlantedChecksumBugsTest {
             UNTRUE),
         new Sought(
             bug(
-                    "C10",
-                    "marks are read before bits, and once",
-                    "array/ChecksumLookup",
-                    "written.addAll(dirtyIn(slot, range)); written.addAll(markedIn(slot, range));",
-                    "written.addAll(markedIn(slot, range)); written.addAll(dirtyIn(slot, range));")
-                .with("core/array/Verifier", "values = lookup.proven(copies.range(), true);", ""),
+                "C10",
+                "marks are read before bits, and once",
+                "array/PeerWrites",
+                "bound.addAll(dirtyIn(slot, range)); bound.addAll(markedIn(slot, range));",
+                "bound.addAll(markedIn(slot, range)); bound.addAll(dirtyIn(slot, range));"),
             "SharedChecksumsTest#aSweepBetweenTheReadsOfASlotHidesNoWrite",
             ACCUSED),
         new Sought(
@@ -194,9 +193,9 @@ class PlantedChecksumBugsTest {
             bug(
                 "C15",
                 "a mismatch is judged beside a takeover",
-                "array/Verifier",
-                "values = lookup.proven(copies.range(), true);",
-                ""),
+                "array/PeerWrites",
+                "cluster.exclusively(() -> collect(range, written));",
+                "collect(range, written);"),
             "SharedChecksumsTest#aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite",
             ACCUSED),
         new Sought(
@@ -204,7 +203,7 @@ class PlantedChecksumBugsTest {
                 "C17",
                 "a member that is filled gets no marks",
                 "array/ChecksumKeeper",
-                "storage.writeMarks(slot, marks, Leg::isRecovering, false);",
+                "storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);",
                 ""),
             "SharedChecksumsTest#aMemberThatIsFilledGetsTheMarksOfAllSlots",
             UNTRUE),

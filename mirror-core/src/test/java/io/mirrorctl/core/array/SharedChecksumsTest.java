@@ -101,7 +101,9 @@ class SharedChecksumsTest {
   /** C14. */
   @Test
   void aNodeKeepsNoPartOfAPageForItsNextTurn() throws IOException {
-    writeAndSweep(one, 0, 1);
+    for (int block = 0; block < VALUES_PER_PAGE; block++) {
+      writeAndSweep(one, block, 1);
+    }
     one.checksums().work().beginTurn();
     var _ = one.scrubbing().fill(blocks(0, 1));
     one.checksums().work().endTurn();
@@ -127,10 +129,18 @@ class SharedChecksumsTest {
   void aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite() throws IOException {
     writeAndSweep(third.array(), 0, 1);
     third.die("killed");
-    AtomicBoolean taken =
-        once(this::hookFirst, readsBits(third), () -> second.control().adopt(third.slot()));
+    AtomicBoolean asked =
+        once(
+            this::hookFirst,
+            readsBits(third),
+            () -> {
+              if (first.calling.get() == 0) { // Otherwise the first node holds the token.
+                second.control().adopt(third.slot());
+              }
+            });
+
     assertNoneIsCalledWrong(one);
-    assertThat(taken).isTrue();
+    assertThat(asked).isTrue();
   }
 
   /** C9. */

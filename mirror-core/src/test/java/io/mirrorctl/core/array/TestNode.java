@@ -7,7 +7,9 @@ import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.BitSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -36,6 +38,12 @@ final class TestNode implements ClusterPort {
 
   /** It has the token because it is being assembled. */
   volatile boolean joining;
+
+  /** Whether the node holds the token for a change of the checksums. */
+  volatile boolean changingChecksums;
+
+  /** Whether the node behaves like a release that does not report the blocks it has written. */
+  volatile boolean earlierRelease;
 
   /** It is leaving: clients are to turn to others. */
   volatile boolean leaving;
@@ -209,6 +217,37 @@ final class TestNode implements ClusterPort {
     } finally {
       calling.decrementAndGet();
     }
+  }
+
+  @Override
+  public void changeChecksums(long neededSectors, Work work) throws IOException {
+    exclusively(() -> {
+      for (TestNode other : cluster.others(this)) {
+        if (!other.isDead()
+            && other.control().checksums().prepareChange(neededSectors).isPresent()) {
+          throw new RefusedElsewhere(other.slot(), "a member is too small");
+        }
+      }
+      cluster.step(this, "proposed checksums");
+      changingChecksums = true;
+      try {
+        work.run();
+      } finally {
+        changingChecksums = false;
+      }
+    });
+  }
+
+  @Override
+  public Optional<BitSet> writtenBlocks(int of, long first, int count) throws IOException {
+    cluster.step(this, "sent a query");
+    Optional<BitSet> reply =
+        cluster.others(this).stream()
+            .filter(other -> other.slot == of && !other.isDead() && !other.earlierRelease)
+            .findFirst()
+            .map(other -> other.control().checksums().writtenBlocks(first, count));
+    cluster.step(this, "received a reply");
+    return reply;
   }
 
   @Override

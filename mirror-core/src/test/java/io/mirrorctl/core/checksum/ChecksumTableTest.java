@@ -20,7 +20,7 @@ class ChecksumTableTest {
 
   private static final Page STORED = new Page(7, ImmutableIntArray.of(11, 12, 13, 14));
 
-  private final ChecksumTable table = new ChecksumTable(AREA, 1 << 20);
+  private final ChecksumTable table = new ChecksumTable(AREA, 1 << 20, 1 << 20);
 
   private static SectorRange blocks(long first, long count) {
     return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
@@ -45,13 +45,13 @@ class ChecksumTableTest {
   @Test
   void aNoteAmendsThePageThatCountedAndMarksItUntilItIsStored() {
     assertThat(firstPage()).containsExactly(11, 12, 13, 14);
-    table.note(values(1, 22, NONE));
-    assertThat(firstPage()).containsExactly(11, 22, NONE, 14);
+    table.note(values(1, 22, 23));
+    assertThat(firstPage()).containsExactly(11, 22, 23, 14);
     assertThat(table.takeMarks(false).get(0).stream()).containsExactly(0);
-    assertThat(table.nextUnknown(0)).isEqualTo(-1);
+    assertThat(table.nextUnfilled(0)).isEqualTo(-1);
 
     ChecksumTable.Draft draft = table.draft(0, STORED).orElseThrow();
-    assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, NONE, 14)));
+    assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, 23, 14)));
     assertThat(table.hasMarks()).isTrue();
     table.stored(draft);
     assertThat(table.nextPending(0)).isEqualTo(-1);
@@ -115,8 +115,8 @@ class ChecksumTableTest {
   @Test
   void onlyAPageThatCountsIsWrittenAgainAsItIs() {
     table.forget(blocks(4, 1));
-    table.rewrite(0);
-    table.rewrite(1);
+    table.rewrite(0, false);
+    table.rewrite(1, false);
     assertThat(table.draft(0, STORED).orElseThrow().page().values()).isEqualTo(STORED.values());
     assertThat(table.draft(1, STORED)).isEmpty();
   }
@@ -125,14 +125,15 @@ class ChecksumTableTest {
   void pagesWhoseNotesAreForgottenStayMarked() {
     table.note(values(3, 24, 25));
     table.forgetNotes();
-    assertThat(table.unknown().stream()).containsExactly(0, 1);
-    assertThat(firstPage()).containsOnly(NONE);
+    assertThat(table.takeMarks(false).get(0).stream()).containsExactly(0, 1);
+    assertThat(table.unfilledIn(1, 0)).contains(blocks(4, 1));
+    assertThat(firstPage()).containsExactly(11, 12, 13, NONE);
   }
 
   @Test
   void notesBeyondTheBudgetCostCoverageAndNoTruth() {
     var area = new ChecksumArea(4000L * BLOCK_BYTES, 1, 40);
-    var small = new ChecksumTable(area, 8192);
+    var small = new ChecksumTable(area, 8192, 8192);
     int[] written = new int[4000];
     var random = new Random(1);
     for (int value = 1; value <= 3000; value++) {
@@ -160,7 +161,7 @@ class ChecksumTableTest {
 
   @Test
   void theCacheKeepsThePagesThatWereUsedLast() {
-    var small = new ChecksumTable(AREA, 2 * BLOCK_BYTES);
+    var small = new ChecksumTable(AREA, 8192, 2 * BLOCK_BYTES);
     assertThat(small.cachesAll()).isFalse();
     small.cache(0, STORED);
     small.cache(1, STORED);
@@ -175,7 +176,8 @@ class ChecksumTableTest {
 
   @Test
   void onlyBlocksOfMarksThatChangedAreHandedOut() {
-    var large = new ChecksumTable(new ChecksumArea(3L * MARKS_PER_BLOCK * BLOCK_BYTES, 1, 1), 4096);
+    var large =
+        new ChecksumTable(new ChecksumArea(3L * MARKS_PER_BLOCK * BLOCK_BYTES, 1, 1), 4096, 4096);
     large.forget(blocks(MARKS_PER_BLOCK + 5, 1));
     assertThat(large.takeMarks(false))
         .hasSize(1)

@@ -80,7 +80,7 @@ final class ArrayJoin {
   private final Inbox inbox;
   private final ArrayEvents events;
   private LockspaceChannel channel;
-  private RedoUse checksums = RedoUse.NONE;
+
   private boolean assembling;
   private Optional<MirrorArray> assembled = Optional.empty();
   private Optional<ArrayFence> guarded = Optional.empty();
@@ -214,20 +214,28 @@ final class ArrayJoin {
     }
     ArrayPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
         .ifPresent(text -> parameters.put(ArrayPort.REDO, text));
-    checksums = identity.keepsChecksums() ? RedoUse.KEPT : RedoUse.NONE;
-    ArrayPort.text(checksums).ifPresent(text -> parameters.put(ArrayPort.CHECKSUMS, text));
-    var settings = new LockspaceSettings(identity.slots(), parameters);
+    boolean checksums = identity.keepsChecksums();
     for (int attempt = 1; channel == null; attempt++) {
+      parameters.remove(ChecksumAgreement.SETTING);
+      ChecksumAgreement.setting(checksums)
+          .ifPresent(text -> parameters.put(ChecksumAgreement.SETTING, text));
+      var settings = new LockspaceSettings(identity.slots(), parameters);
+      boolean mayRetry = attempt < FULL_RETRIES;
       switch (join(lockspace, settings)) {
         case JoinOutcome.Joined _ -> {}
         case JoinOutcome.Full(int members, int needTakeover) -> {
           boolean mayChange = needTakeover > 0 || isSomebodyAway();
-          if (!mayChange || attempt == FULL_RETRIES) {
+          if (!mayChange || !mayRetry) {
             throw new IOException(
                 "%s has %d slots, and none is free: %d nodes have it in use, %d slots wait for a takeover"
                     .formatted(name, identity.slots(), members, needTakeover));
           }
           rest();
+        }
+        case JoinOutcome.Mismatch mismatch
+            when mismatch.parameter().equals(ChecksumAgreement.SETTING) && mayRetry -> {
+          rest(); // Another node is changing the checksums, or has just done so.
+          checksums = ArrayIdentity.read(looked).keepsChecksums();
         }
         case JoinOutcome.Mismatch(var parameter, var ours, var theirs) -> {
           String message =
@@ -310,7 +318,9 @@ final class ArrayJoin {
     var turns = new ResyncTurns(lockspace, slots, channel.channel());
     var fence =
         new ArrayFence(devices, node.membership(), node.settings().maxNodes(), node.env().io());
-    var takeover = new Takeover(lockspace, slots, token, changes, inbox, fence, node.env());
+    var checksums = new ChecksumAgreement(lockspace, slots, token, changes, inbox, node.env());
+    var takeover =
+        new Takeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
     var port =
         new ArrayPort(
             lockspace,
@@ -324,9 +334,10 @@ final class ArrayJoin {
             looks,
             new LostWays(slots, token, inbox, paths, node.membership().store(), node.env()),
             turns,
+            checksums,
             node.claimant(),
             rangeBytes);
-    port.joinedWith(checksums);
+
     guarded = Optional.of(fence);
     incoming.fencedBy(fence);
     node.guard(fence);

@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
+import java.util.BitSet;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -21,9 +22,6 @@ import java.util.Set;
 final class ArrayPort implements ClusterPort {
   /** Of {@link #redo}, in the lockspace's settings: nodes that do not know of it have none. */
   static final String REDO = "atomic writes";
-
-  /** The same of {@link #keepsChecksums}. */
-  static final String CHECKSUMS = "checksums";
 
   private final Lockspace lockspace;
   private final Slots slots;
@@ -36,10 +34,10 @@ final class ArrayPort implements ClusterPort {
   private final PathLooks looks;
   private final LostWays ways;
   private final ResyncTurns turns;
+  private final ChecksumAgreement checksums;
   private final Claimant claimant;
   private final Optional<Long> rangeBytes;
   private volatile Optional<LateEffects> late = Optional.empty();
-  private volatile RedoUse checksums = RedoUse.NONE;
 
   /**
    * @param takeover puts right what nodes have left, as far as that can be now
@@ -57,6 +55,7 @@ final class ArrayPort implements ClusterPort {
       PathLooks looks,
       LostWays ways,
       ResyncTurns turns,
+      ChecksumAgreement checksums,
       Claimant claimant,
       Optional<Long> rangeBytes) {
     this.lockspace = lockspace;
@@ -70,6 +69,7 @@ final class ArrayPort implements ClusterPort {
     this.looks = looks;
     this.ways = ways;
     this.turns = turns;
+    this.checksums = checksums;
     this.claimant = claimant;
     this.rangeBytes = rangeBytes;
   }
@@ -176,29 +176,19 @@ final class ArrayPort implements ClusterPort {
     }
   }
 
-  /** Before the array is assembled: what this node said of checksums when it joined. */
-  void joinedWith(RedoUse use) {
-    checksums = use;
+  @Override
+  public void changeChecksums(long neededSectors, Work work) throws IOException {
+    checksums.change(neededSectors, work);
   }
 
   @Override
-  public void changesChecksums() throws IOException {
-    agreeOnChecksums(RedoUse.CHANGING);
+  public Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
+    return checksums.writtenBlocks(slot, first, count);
   }
 
   @Override
   public void keepsChecksums(boolean value) throws IOException {
-    agreeOnChecksums(value ? RedoUse.KEPT : RedoUse.NONE);
-  }
-
-  private void agreeOnChecksums(RedoUse use) throws IOException {
-    if (use != checksums
-        && !Await.done(lockspace.agree(CHECKSUMS, text(use)), "asking who has the array in use")) {
-      throw ArrayException.failed(
-          "checksums can be turned on, off or moved only while no other node has the array in use;"
-              + " stop it there first, and assemble it again afterwards");
-    }
-    checksums = use;
+    checksums.declare(value);
   }
 
   @Override

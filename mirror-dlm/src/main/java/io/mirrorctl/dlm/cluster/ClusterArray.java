@@ -44,6 +44,9 @@ public final class ClusterArray implements Mirror {
   /** What keeps a node from stopping longer than that makes it leave as one that died. */
   private static final Duration STOP_LIMIT = Duration.ofMinutes(2);
 
+  /** How long a stopping node waits for the permit to store its checksums. */
+  private static final Duration PERMIT_TIMEOUT = Duration.ofSeconds(10);
+
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
   /** What an array is made of; see {@link ArrayJoin}. */
@@ -276,6 +279,8 @@ public final class ClusterArray implements Mirror {
 
   private void leave() throws IOException {
     parts.ranges().ifPresent(ranges -> ranges.end(name() + " is stopped"));
+    device.drain("is stopped");
+    finishChecksums();
     quiesce("is stopped");
     IOException failure;
     boolean clean;
@@ -300,6 +305,14 @@ public final class ClusterArray implements Mirror {
       throw failure;
     }
     checkLeft(outcome);
+  }
+
+  private void finishChecksums() {
+    if (halted.isEmpty() && parts.array().checksums().hasMarks()) {
+      Future<?> limit = env.after(PERMIT_TIMEOUT, parts.turns()::stop);
+      parts.array().finishChecksums();
+      limit.cancel(false);
+    }
   }
 
   /** Requests of clients have ended, and so has all else that sets bits or copies. */

@@ -201,8 +201,8 @@ final class Inbox implements MessageListener {
       case ClusterMessage.ResyncStart _,
           ClusterMessage.BitmapNeedsSync _,
           ClusterMessage.ChangeCapacity _ -> {}
-      case ClusterMessage.Application _ -> {
-        return Answer.refused("this lockspace is an array's");
+      case ClusterMessage.Application message -> {
+        return ChecksumMessages.answer(message, array.checksums());
       }
       case ClusterMessage.DiskName part -> diskName.add(part);
       case ClusterMessage.NewDisk(UUID device, int number) -> {

@@ -39,6 +39,7 @@ final class Takeover {
   private final Changes changes;
   private final Inbox inbox;
   private final ArrayFence fence;
+  private final ChecksumAgreement checksums;
   private final Env env;
   private final Executor sequence;
   private final AtomicBoolean due = new AtomicBoolean();
@@ -56,6 +57,7 @@ final class Takeover {
       Changes changes,
       Inbox inbox,
       ArrayFence fence,
+      ChecksumAgreement checksums,
       Env env) {
     this.lockspace = lockspace;
     this.slots = slots;
@@ -63,6 +65,7 @@ final class Takeover {
     this.changes = changes;
     this.inbox = inbox;
     this.fence = fence;
+    this.checksums = checksums;
     this.env = env;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
@@ -142,6 +145,7 @@ final class Takeover {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : waiting.entrySet()) {
       array.adopt(gone.getKey());
       array.finishWrite(gone.getKey(), waiting.keySet());
+      checksums.restoreSetting(array);
       free(gone.getKey(), gone.getValue().generation());
       LOG.info("{}: this node has taken over bitmap slot {}", lockspace.name(), gone.getKey());
     }

@@ -112,6 +112,16 @@ public interface Lockspace {
   }
 
   /**
+   * Changes a parameter like {@link #agree}, even if other nodes have joined. They are not
+   * notified, so the caller must ensure that they can work with nodes that join with the new text.
+   *
+   * @return whether the change was made; false if this node is no longer a member
+   */
+  default CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
+    return CompletableFuture.failedFuture(new UnsupportedOperationException());
+  }
+
+  /**
    * From now on this node removes what is stored about resources that nobody has a lock on, and
    * whose value block was never written or is zero again: some time after their last lock, many at
    * once, and before it leaves. To the next lock such a resource is as it was.

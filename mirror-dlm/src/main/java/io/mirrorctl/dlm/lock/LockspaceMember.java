@@ -224,6 +224,12 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
             done -> done instanceof LeaveOutcome.Done && isAgreed(follower.now(), parameter, text));
   }
 
+  @Override
+  public CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
+    return change(now -> Optional.of(now.agreeing(parameter, text)), Set.of())
+        .thenApply(LeaveOutcome.Done.class::isInstance);
+  }
+
   private static boolean isAgreed(ViewRecord now, String parameter, Optional<String> text) {
     return Optional.ofNullable(now.parameters().get(parameter)).equals(text);
   }

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
@@ -26,14 +27,20 @@ import java.util.UUID;
  * the values that count are those of the data: on all in-sync members together, and on each one
  * alone. No node calls good data wrong.
  *
- * <p>Data go wrong only at the {@linkplain #end end}, when all have checksums. Where none counts, a
- * client or a copy may get wrong data, and there is nothing to judge.
+ * <p>Data is corrupted only where it has checksums: in blocks that no client writes, and at the
+ * {@linkplain #end end}. Where none counts, a client or a copy may get wrong data, and there is
+ * nothing to judge.
  */
 final class ChecksumCheck {
   static final ChecksumArea AREA = new ChecksumArea(World.ARRAY_SECTORS * 512L, World.SLOTS, 12);
 
-  /** What a disk needs after the array's data. */
-  static final long ROOM = AREA.end() - AREA.arrayBytes();
+  /** The room after the array's data: for the checksums, and for {@link #grow}. */
+  static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
+
+  /**
+   * The number of blocks at the start whose pages no client writes, if clients stay in one place.
+   */
+  private static final int UNWRITTEN_BLOCKS = 228;
 
   private final World world;
   private final SplittableRandom random;
@@ -92,7 +99,7 @@ final class ChecksumCheck {
 
   /** A node has taken the array into use. */
   void watch(Host host, ClusterArray array) {
-    if (array.array().checksums().status().isEmpty()) {
+    if (array.array().checksums().status().isEmpty() && !isSwitched()) {
       fail("I13: %s keeps no checksums".formatted(host));
     }
     array
@@ -130,6 +137,65 @@ final class ChecksumCheck {
     }
   }
 
+  private boolean isSwitched() {
+    return world.profile().faults().contains(Fault.SWITCH_CHECKSUMS);
+  }
+
+  /**
+   * Grows the array by less or by more than its checksum area. Clients do not use the new blocks.
+   */
+  void grow(ClusterArray array) throws IOException {
+    long sectors = array.array().status().sizeSectors() + 8 * (random.nextBoolean() ? 3 : 35);
+    array.array().members().growSize(sectors, false, false);
+  }
+
+  /** Turns checksums off, or on if they are off. It runs on a thread of the node. */
+  static void toggle(ClusterArray array) throws IOException {
+    Checksums checksums = array.array().checksums();
+    if (checksums.isEnabled()) {
+      checksums.turnOff();
+    } else {
+      checksums.turnOn(Checksums.Verify.CACHED, AREA.valuesPerPage());
+    }
+  }
+
+  /**
+   * Corrupts unwritten blocks, always on the same disk. Returns false if they could not be
+   * repaired.
+   */
+  boolean corrupt() {
+    var _ =
+        world
+            .simulation()
+            .runUntil(() -> oracle.isCovered(members(), UNWRITTEN_BLOCKS), Duration.ofSeconds(2));
+    if (members().size() < 2 || !oracle.isCovered(members(), UNWRITTEN_BLOCKS)) {
+      return false;
+    }
+    if (liar.isEmpty()) {
+      liar = members().get(random.nextInt(members().size())).name();
+    }
+    world.trace().say("FAULT: %s has corrupt blocks", liar);
+    byte[] garbage = new byte[512];
+    random.nextBytes(garbage);
+    members().stream()
+        .filter(disk -> disk.name().equals(liar))
+        .forEach(disk ->
+            random
+                .longs(3, 0, 8 * UNWRITTEN_BLOCKS)
+                .forEach(sector -> disk.misread(World.DATA + 512 * sector, garbage)));
+    return true;
+  }
+
+  /** Checks that the unwritten blocks read as zeroes. It runs on a thread of the node. */
+  void readUnwritten(ClusterArray array) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(UNWRITTEN_BLOCKS * BLOCK_BYTES);
+    array.device().read(0, data.duplicate());
+    int wrong = data.mismatch(ByteBuffer.allocate(data.capacity()));
+    if (wrong >= 0) {
+      fail("I14: a read returns corrupt data in block " + wrong / BLOCK_BYTES);
+    }
+  }
+
   /** A page of checksums on this disk rots, or gets what was meant for another page. */
   void spoilPage(SharedDisk disk) {
     long at = World.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
@@ -152,6 +218,10 @@ final class ChecksumCheck {
    * has wrong data, and is mended.
    */
   void end(Faults faults) {
+    if (isSwitched() || !liar.isEmpty()) {
+      endWithoutNewCorruption(faults);
+      return;
+    }
     Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
     leaver.want(random.nextBoolean()); // else it leaves marks, and no bits
     world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
@@ -170,6 +240,24 @@ final class ChecksumCheck {
     disk.misread(anyBlock() + 512L * random.nextInt(8), rot);
     faults.besideWrongData();
     awaitCheck(faults);
+    checkRepaired();
+  }
+
+  private void endWithoutNewCorruption(Faults faults) {
+    List<Boolean> enabled =
+        world.hosts().stream()
+            .flatMap(host -> host.array().stream())
+            .map(array -> array.array().checksums().isEnabled())
+            .distinct()
+            .toList();
+    Invariant.check(enabled.size() <= 1, "I13: only some nodes maintain checksums");
+    if (enabled.contains(true)) {
+      awaitCheck(faults);
+      checkRepaired();
+    }
+  }
+
+  private void checkRepaired() {
     for (SimDisk member : members()) {
       Invariant.check(!member.misreads(), "I14: %s still has wrong data after a check", member);
     }

@@ -58,6 +58,12 @@ enum Fault {
   MEND,
   /** A page of checksums is wrong on a disk. */
   WRONG_PAGE,
+  /** Blocks that no client writes are corrupted on one member, and are read soon afterwards. */
+  CORRUPTION,
+  /** An operator turns checksums off, or on if they are off. */
+  SWITCH_CHECKSUMS,
+  /** An operator grows an array with checksums. */
+  MOVE_CHECKSUMS,
   /** An operator takes back what is faulty, now. */
   RE_ADD,
   /** An operator adds a disk. */

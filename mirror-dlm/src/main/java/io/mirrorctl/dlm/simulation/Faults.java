@@ -101,6 +101,14 @@ final class Faults {
                 var _ = array.sync().scrub(new Scrubbing.Correction.Off());
               });
       case MEND -> mend();
+      case CORRUPTION -> {
+        ChecksumCheck check = world.checksums().orElseThrow();
+        if (check.corrupt()) {
+          later(() -> operate(host, "read corrupt blocks", check::readUnwritten));
+        }
+      }
+      case SWITCH_CHECKSUMS -> operate(host, "grow --checksums", ChecksumCheck::toggle);
+      case MOVE_CHECKSUMS -> operate(host, "grow", world.checksums().orElseThrow()::grow);
       case WRONG_PAGE -> world.checksums().orElseThrow().spoilPage(any(world.disks()));
       case RE_ADD -> operate(host, "re-add", this::reAddAll);
       case ADD -> add(host);

@@ -3,6 +3,9 @@ package io.mirrorctl.dlm.simulation;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 import static io.mirrorctl.dlm.simulation.Fault.*;
 import static io.mirrorctl.dlm.simulation.Fault.BLACKOUT;
+import static io.mirrorctl.dlm.simulation.Fault.CORRUPTION;
+import static io.mirrorctl.dlm.simulation.Fault.MOVE_CHECKSUMS;
+import static io.mirrorctl.dlm.simulation.Fault.SWITCH_CHECKSUMS;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.cluster.Coherence;
@@ -327,7 +330,43 @@ public record Profile(
               .with(new Load(Where.TOGETHER, 3, 60_000, 40_000, 2))
               .goingOn(5000),
           CHECKSUMS,
-          // the same, while disks fail, and nodes are paused or lose their sessions
+          // Data is corrupted while clients write, nodes die and members are replaced.
+          CHECKSUMS
+              .named("checksums-corruption")
+              .with(
+                  ImmutableList.of(
+                      CORRUPTION,
+                      CORRUPTION,
+                      CORRUPTION,
+                      CORRUPTION,
+                      MEND,
+                      KILL,
+                      KILL,
+                      LEAVE,
+                      ADD,
+                      REPLACE,
+                      REPLACE))
+              .with(new Load(Where.TOGETHER, 10, Integer.MAX_VALUE, 40_000, 2)),
+          // Checksums are turned on, turned off and moved while nodes die and join.
+          CHECKSUMS
+              .named("checksums-changes")
+              .with(
+                  ImmutableList.of(
+                      SWITCH_CHECKSUMS,
+                      SWITCH_CHECKSUMS,
+                      SWITCH_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MEND,
+                      KILL,
+                      KILL,
+                      KILL,
+                      STOP_ARRAY,
+                      POWER_CUT,
+                      FAIL_MEMBER))
+              .at(Moment.WRITE, Moment.CHANGE, Moment.CHANGE),
+          // Disks with checksums fail, and nodes are paused or lose their sessions.
           CHECKSUMS
               .named("checksums-errors")
               .with(

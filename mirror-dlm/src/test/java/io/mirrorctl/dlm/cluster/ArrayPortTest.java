@@ -41,6 +41,7 @@ class ArrayPortTest {
             null,
             null,
             null,
+            null,
             Optional.of(1L << 20));
 
     assertThatThrownBy(() -> port.redo(RedoUse.CHANGING)).hasMessageContaining("dead node");

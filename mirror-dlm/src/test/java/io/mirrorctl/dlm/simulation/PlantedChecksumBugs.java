@@ -21,13 +21,6 @@ final class PlantedChecksumBugs {
               "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
               "on.keeper().replace(List.of(slot));"),
           bug(
-                  "C21",
-                  "a node that leaves with marks frees its slot",
-                  "dlm/cluster/ClusterArray",
-                  "&& !parts.array().checksums().hasMarks()",
-                  "")
-              .hanging(),
-          bug(
               "C22",
               "a disk that has lost writes is believed, as its old pages agree with it",
               "core/array/ChecksumStorage",

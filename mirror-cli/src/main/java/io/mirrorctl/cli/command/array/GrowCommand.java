@@ -114,9 +114,8 @@ public final class GrowCommand extends ArraySubcommand {
       description = {
         "Enable or disable checksums, which identify the correct copy when members"
             + " differ. They need a thousandth of each disk beyond the end of the array. They"
-            + " are computed in the background, and again after each resize.",
-        "No other node may be using the array while you change this setting or resize an"
-            + " array that has checksums. Disable checksums before you change the bitmap."
+            + " are computed in the background, and again after the array shrinks.",
+        "Other nodes keep running. Disable checksums before you change the bitmap."
       })
   private @Nullable Switch checksums;
 

@@ -322,7 +322,7 @@ class ChecksumCommandsTest {
 
   @Tag("slow")
   @Test
-  void otherNodesSeeChecksumsBeingMadeAndKeepThemFromMoving() throws Exception {
+  void checksumsAreTurnedOnMovedAndTurnedOffWhileAnotherNodeRuns() throws Exception {
     ended(0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
@@ -330,22 +330,29 @@ class ChecksumCommandsTest {
         var two = CommandRig.start(zookeeper, directory, "n2")) {
       one.done("assemble", "m", a, b);
       two.done("assemble", "m", a, b);
-      assertThat(ended(1, one.run("grow", "m", "--checksums", "on", "--dry-run")).err())
-          .contains("it is running on n2");
-      two.done("stop", "m");
+
       one.done("sync", "m", "--min", "1K", "--max", "1K");
       one.done("grow", "m", "--checksums", "on");
-      two.done("assemble", "m", a, b);
 
       await().until(() -> two.done("status").out().contains("checksums by n1"));
       assertThat(two.done("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
-      assertThat(two.done("detail", "m").out()).contains("reads are not verified");
-      assertThat(ended(1, one.run("grow", "m", "--size", "4M", "--force", "--dry-run")).err())
-          .contains("it is running on n2");
-      String refusal = ended(1, one.run("grow", "m", "--verify-reads", "cached")).err();
-      assertThat(refusal).contains("are not verified");
+      assertThat(two.done("detail", "m").out()).contains("cached reads are verified");
       one.done("sync", "m", "--max", "max");
-      one.done(advice(refusal, "check .*(?= finds)"));
+      one.done("check", "m");
+      spoil(a, 1, "rot");
+
+      two.done("grow", "m", "--verify-reads", "all");
+      two.done("grow", "m", "--size", "max", "--assume-clean");
+      assertThat(one.done("detail", "m").out()).contains("all reads are verified");
+      assertThat(one.done("check", "m", "--mend", "--json").json().get("mendedBytes").asLong())
+          .isPositive();
+
+      one.done("grow", "m", "--size", "4M", "--force");
+      two.done("check", "m");
+      one.done("grow", "m", "--checksums", "off");
+      assertThat(two.done("detail", "m", "--json").json().get("checksums").isNull()).isTrue();
+      two.done("stop", "m");
+      two.done("assemble", "m", a, b);
     }
   }
 }

@@ -69,7 +69,7 @@ public final class ArrayReports {
         checksums.map(on ->
             new ArrayDetail.ChecksumState(
                 on.coveredBytes(),
-                array.shared().isPresent() ? "none" : on.verify().name().toLowerCase(Locale.ROOT),
+                on.verify().name().toLowerCase(Locale.ROOT),
                 on.unresolvedBlocks())));
   }
 

@@ -43,7 +43,7 @@ final class DiskCommands {
     this.arrays = arrays;
     this.iscsi = iscsi;
     this.atStop = new ChangesAtStop(slots, arrays, iscsi);
-    this.checksums = new ChecksumChanges(slots);
+    this.checksums = new ChecksumChanges();
     this.announcements = announcements;
     this.env = env;
   }
@@ -138,7 +138,7 @@ final class DiskCommands {
   }
 
   private String wouldGrow(NodeArray array, NodeRequest.Grow request) throws IOException {
-    boolean recomputesChecksums = checksums.checkResize(array, request);
+    boolean recomputesChecksums = checksums.areRecomputed(array, request);
     if (request.sizeBytes().isPresent()) {
       checkContentsFit(array, sectors(array, request));
     }

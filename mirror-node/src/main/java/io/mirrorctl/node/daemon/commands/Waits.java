@@ -145,16 +145,13 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
   }
 
   private static boolean isCovered(NodeArray array, ArrayStatus status) throws ArrayException {
-    Checksums.Status checksums =
-        array
-            .mirror()
-            .checksums()
-            .status()
-            .orElseThrow(() ->
-                ArrayException.failed(
-                    "%1$s has no checksums; mirrorctl grow %1$s --checksums on adds them"
-                        .formatted(array.name())));
-    boolean covered = checksums.coveredBytes() >= status.sizeSectors() * SectorRange.SECTOR_BYTES;
+    Checksums checksums = array.mirror().checksums();
+    if (!checksums.isEnabled()) {
+      throw ArrayException.failed(
+          "%1$s has no checksums; mirrorctl grow %1$s --checksums on adds them"
+              .formatted(array.name()));
+    }
+    boolean covered = checksums.work().isComplete();
     if (!covered && status.readOnly()) {
       throw ArrayException.failed(
           array.name()

@@ -1,0 +1,82 @@
+package io.mirrorctl.core.array;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Computes the values of stale blocks before a node stops. Only this node knows which blocks of a
+ * marked page are stale, so the other blocks of the page would lose their values with it.
+ *
+ * <p>Threading: one thread, after the clients have stopped.
+ */
+final class FinalFill {
+  private static final System.Logger LOG = System.getLogger(FinalFill.class.getName());
+
+  /** No window is started after this time. The remaining pages stay marked. */
+  private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
+
+  private static final int RANGES_PER_WINDOW = 16;
+
+  private final ChecksumWork work;
+  private final Scrubbing scrubbing;
+  private final ClusterPort cluster;
+  private final Ticker ticker;
+
+  FinalFill(ChecksumWork work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
+    this.work = work;
+    this.scrubbing = scrubbing;
+    this.cluster = cluster;
+    this.ticker = ticker;
+  }
+
+  /** Fills as much as the time limit allows. A failure only leaves pages marked. */
+  void run() {
+    if (work.stale(0).isEmpty()) {
+      return;
+    }
+    try (ClusterPort.Permit permit = cluster.beginRepair();
+        Closeable _ = work::endTurn;
+        Closeable _ = () -> permit.announce(List.of())) {
+      work.beginTurn();
+      fill(permit);
+    } catch (IOException e) {
+      LOG.log(
+          System.Logger.Level.INFO, "some checksums will be computed later: {0}", e.getMessage());
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void fill(ClusterPort.Permit permit) throws IOException {
+    long began = ticker.read();
+    List<SectorRange> batch = batch(0, permit.windowSectors());
+    while (!batch.isEmpty() && ticker.read() - began < LIMIT_NANOS) {
+      long end = batch.getLast().end();
+      permit.announce(
+          List.of(ClusterPort.Window.of(new SectorRange(batch.getFirst().start(), end))));
+      for (SectorRange range : batch) {
+        var _ = scrubbing.fill(range);
+      }
+      work.checkpoint();
+      batch = batch(end, permit.windowSectors());
+    }
+  }
+
+  private List<SectorRange> batch(long from, long maxSpan) {
+    List<SectorRange> batch = new ArrayList<>();
+    Optional<SectorRange> next = work.stale(from);
+    while (next.isPresent()
+        && batch.size() < RANGES_PER_WINDOW
+        && (batch.isEmpty() || next.get().end() - batch.getFirst().start() <= maxSpan)) {
+      batch.add(scrubbing.next(next.get().start()).intersection(next.get()));
+      next = work.stale(batch.getLast().end());
+    }
+    return batch;
+  }
+}

@@ -1,0 +1,35 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.planted.PlantedBug;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Bugs in the checksum protocol between nodes, each with the schedule that detects it. */
+@Tag("slow")
+@ExtendWith(Silent.class)
+class PlantedChecksumProtocolBugsTest {
+  private static final String SCHEDULES = "dlm.cluster.ChecksumsOverZooKeeperTest#";
+
+  @Test
+  void marksAreAbandoned() throws Exception {
+    PlantedBug.of(
+            "C21: a node that leaves with marks frees its slot",
+            "dlm/cluster/ClusterArray",
+            "&& !parts.array().checksums().hasMarks()",
+            "")
+        .assertFoundBy(SCHEDULES + "theMarksOfALeavingNodeAreAdopted", "marks adopted");
+  }
+
+  @Test
+  void theSettingIsNotRestored() throws Exception {
+    PlantedBug.of(
+            "SR16: an interrupted change of the checksums keeps all nodes out",
+            "dlm/cluster/Takeover",
+            "checksums.restoreSetting(array);",
+            "")
+        .with("dlm/cluster/ArrayJoin", "FULL_RETRIES = 120;", "FULL_RETRIES = 2;")
+        .assertFoundBy(SCHEDULES + "aNodeJoinsAfterAnotherHasDiedDuringAChange", "being changed");
+  }
+}
