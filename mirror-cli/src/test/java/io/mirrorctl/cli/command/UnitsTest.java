@@ -47,6 +47,7 @@ class UnitsTest {
         "mirrorctl@",
         "mirrorctl-disk@",
         "mirrorctl-attach@",
+        "mirrorctl-check",
         "mirrorctl-check@",
         "mirrorctl-monitor"
       })

@@ -80,6 +80,7 @@ final class AlignedRequests {
     if (length == 0) {
       return;
     }
+    data.guard().verifyBeforeWrite(offset, length);
     if (data.isAligned(offset, length) && data.write(offset, from, durability)) {
       return;
     }
@@ -125,6 +126,7 @@ final class AlignedRequests {
   boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
       throws IOException {
     data.checkRequest(offset, length);
+    data.guard().verifyBeforeWrite(offset, length);
     return length > 0 && rewrite(offset, length, update, durability(options));
   }
 

@@ -18,6 +18,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.LongAdder;
+import java.util.function.Supplier;
 
 /**
  * What happens to a client's request. A write takes its place among overlapping ones, has its bits
@@ -40,6 +41,9 @@ final class ArrayData {
   private final ReadRepair repair;
   private final ChecksumRequests checksums;
   private final ReaderChoice readers;
+  private final ClientGuard guard;
+  private final MisreadDetector misreads;
+  private final VerifiedExtents extents;
   private final WriteIntentBitmap bitmap;
   private final LargestSector unit;
   private final CountedWrite.Account account;
@@ -50,18 +54,31 @@ final class ArrayData {
   /** Bytes that clients have of the array, if that is not all; see {@link AtomicWrites}. */
   private volatile long clientBytes = Long.MAX_VALUE;
 
-  ArrayData(ArrayParts parts, ReadRepair repair, ChecksumRequests checksums) {
+  ArrayData(ArrayParts parts, ReadRepair repair, Checksums checksums) {
     this.members = parts.members();
     this.gate = parts.gate();
     this.ranges = parts.ranges();
     this.writes = parts.writes();
     this.repair = repair;
-    this.checksums = checksums;
+    this.checksums = new ChecksumRequests(parts, checksums);
     this.readers = new ReaderChoice(parts);
     this.bitmap = parts.bitmap();
     this.unit = parts.unit();
+    Supplier<Optional<KeptChecksums>> unshared =
+        parts.isShared() ? Optional::empty : checksums::kept;
+    this.guard =
+        new ClientGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
+    this.misreads = new MisreadDetector(unshared, this.checksums, checksums.wrongData());
+    this.extents = new VerifiedExtents(members, gate, checksums::kept, parts.isShared());
     this.account =
-        new CountedWrite.Account(new AtomicLong(), parts.syncGate()::wake, parts.events());
+        new CountedWrite.Account(
+            new AtomicLong(),
+            parts.syncGate()::wake,
+            parts.events(),
+            range -> {
+              misreads.written(range);
+              checksums.damage().rewritten(range);
+            });
   }
 
   /** What clients have of the array. */
@@ -95,6 +112,14 @@ final class ArrayData {
 
   ChecksumRequests checksums() {
     return checksums;
+  }
+
+  ClientGuard guard() {
+    return guard;
+  }
+
+  MisreadDetector misreads() {
+    return misreads;
   }
 
   long requests() {
@@ -172,8 +197,26 @@ final class ArrayData {
    */
   void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
-    readParts(offset, into, rangeHeld);
-    checksums.verify(offset, all, rangeHeld);
+    SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
+    long failedBefore = failedWrites();
+    long stamp = misreads.stamp(range);
+    if (!guard.awaitsResync(range)) {
+      List<ReaderChoice.Part> sources = readParts(offset, into, rangeHeld);
+      if (rangeHeld || !mayHaveSeenWrite(range, failedBefore)) {
+        misreads.verify(offset, all, rangeHeld, sources, stamp);
+        return;
+      }
+    }
+    try (var _ = rangeHeld ? null : ranges.acquire(checksums.toHold(offset, all.remaining()))) {
+      var _ = readParts(offset, into.position(all.position()), true);
+      guard.reconcile(offset, all);
+      checksums.verify(offset, all, true);
+    }
+  }
+
+  /** See {@link ClientGuard#mayHaveSeenWrite}. */
+  boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
+    return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
   }
 
   /** Reads under a range lock, which is released temporarily if a shared array needs a repair. */
@@ -192,7 +235,10 @@ final class ArrayData {
     return read.flip();
   }
 
-  private void readParts(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+  /** Returns the parts that were read without an error, with their members. */
+  private List<ReaderChoice.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
+      throws IOException {
+    List<ReaderChoice.Part> sources = new ArrayList<>(1);
     long at = offset;
     int end = into.limit();
     boolean raced = false;
@@ -236,9 +282,12 @@ final class ArrayData {
         members.awaitSettled();
         into.position(start); // the change that settled it may have undone what was read
         continue;
+      } else {
+        sources.add(part);
       }
       at += part.length();
     }
+    return sources;
   }
 
   /**
@@ -281,27 +330,13 @@ final class ArrayData {
       return List.of(new BlockDevice.Extent(length, false, false)); // a read will find out
     }
     for (ReaderChoice.Part part : parts) {
-      all.addAll(extents(part));
+      all.addAll(extents.of(part));
       long covered = all.stream().mapToLong(BlockDevice.Extent::length).sum();
       if (covered < part.offset() + part.length() - offset || all.size() > MAX_EXTENTS) {
         break;
       }
     }
     return all;
-  }
-
-  /** A member that cannot report its extents is assumed to hold data everywhere. */
-  private List<BlockDevice.Extent> extents(ReaderChoice.Part part) throws IOException {
-    gate.enter();
-    try {
-      return part.leg().member().extents(part.offset(), part.length());
-    } catch (InterruptedIOException e) {
-      throw e;
-    } catch (IOException e) {
-      return List.of(new BlockDevice.Extent(part.length(), false, false));
-    } finally {
-      gate.exit();
-    }
   }
 
   /**

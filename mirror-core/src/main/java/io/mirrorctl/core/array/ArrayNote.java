@@ -2,12 +2,9 @@ package io.mirrorctl.core.array;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BitmapArea;
-import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.core.format.NoteArea.Note;
@@ -221,13 +218,6 @@ public final class ArrayNote {
     if (!ClaimArea.fits(member.device())) {
       return Optional.empty();
     }
-    if (parts.kind() == BitmapKind.NONE) {
-      return NoteArea.of(own, List.of());
-    }
-    BitmapArea bitmap = parts.slotArea(own);
-    ImmutableList.Builder<SectorRange> used = ImmutableList.builder();
-    used.add(bitmap.range());
-    ClaimArea.of(own, bitmap).ifPresent(claims -> used.add(claims.range()));
-    return NoteArea.of(own, used.build());
+    return NoteArea.of(own, parts.slotSectors(own));
   }
 }

@@ -2,10 +2,12 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ClaimArea;
+import io.mirrorctl.core.format.DamageArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -106,7 +108,7 @@ record ArrayParts(
             events);
     // the metadata lies on the members, and says which they are: these three close that circle
     members.commits().writeBy(new SetSwitch(parts));
-    writes.afterLoss(bitmap::markDirtyNeeded);
+    writes.afterLoss(bitmap::markDirtyUntracked);
     storage.checkDisksBy(expected::check);
     return parts;
   }
@@ -139,6 +141,28 @@ record ArrayParts(
   Optional<ClaimArea> claimArea(Member member) {
     Superblock own = member.superblock();
     return ClaimArea.fits(member.device()) ? ClaimArea.of(own, slotArea(own)) : Optional.empty();
+  }
+
+  /**
+   * Returns the sectors of a member's bitmap and ownership records. Called inside the gate, because
+   * the bitmap can be resized.
+   */
+  List<SectorRange> slotSectors(Superblock own) {
+    if (kind == BitmapKind.NONE) {
+      return List.of();
+    }
+    BitmapArea slots = slotArea(own);
+    return ClaimArea.of(own, slots)
+        .map(claims -> List.of(slots.range(), claims.range()))
+        .orElse(List.of(slots.range()));
+  }
+
+  /** Returns the location of a member's damage record, or empty if it has no room for one. */
+  Optional<DamageArea> damageArea(Member member) {
+    Superblock own = member.superblock();
+    return ClaimArea.fits(member.device())
+        ? DamageArea.of(own, slotSectors(own))
+        : Optional.empty();
   }
 
   /** Runs an operator's command while no other one runs. */

@@ -125,6 +125,7 @@ final class ArrayStop {
     data.refuseWrites();
     redo.tidy();
     checksums.work().stop();
+    checksums.damage().close();
     parts.writes().flushReceivers();
     members.awaitSettled();
     parts.bitmap().flushClean();

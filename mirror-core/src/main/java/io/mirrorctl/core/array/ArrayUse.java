@@ -74,9 +74,7 @@ final class ArrayUse {
     this.silent = silent;
     this.clientRequests = clientRequests;
     this.notices = new Notices(assembly.notices(), assembly.members());
-    this.daemon =
-        new BitmapDaemon(
-            this::look, parts.bitmap(), () -> checksums.work().tick(isBusy), parts.env());
+    this.daemon = new BitmapDaemon(this::look, parts.bitmap(), this::tick, parts.env());
     this.claims = claims(parts.env());
   }
 
@@ -142,6 +140,7 @@ final class ArrayUse {
     boolean count = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
       var _ = checksums.begin(checksums.find(count), count);
+      loadDamage();
       finishAtomicWrites(assembly);
       return;
     }
@@ -156,6 +155,7 @@ final class ArrayUse {
       recordStart();
       new ArrayStart(parts, assembly).run();
       notices = notices.and(checksums.begin(label, count));
+      loadDamage();
       finishAtomicWrites(assembly);
       daemon.start();
       begun = true;
@@ -201,6 +201,17 @@ final class ArrayUse {
     }
     List<String> told = own.take(alone, options.force());
     notices = notices.and(told);
+  }
+
+  private void loadDamage() throws IOException {
+    if (checksums.kept().isPresent()) {
+      checksums.damage().refresh();
+    }
+  }
+
+  private void tick() throws IOException {
+    checksums.work().tick(isBusy);
+    checksums.damage().tick();
   }
 
   private void finishAtomicWrites(Assembly assembly) throws IOException {

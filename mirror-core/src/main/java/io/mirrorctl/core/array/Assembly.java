@@ -467,7 +467,7 @@ final class Assembly {
   private void loadSlots(Candidate candidate, WriteIntentBitmap bitmap) throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (ours.test(slot) && isUsable(candidate, slot, kind)) {
-        SlotStorage.loadSlot(candidate, slot, bitmap);
+        SlotStorage.loadSlot(candidate, slot, bitmap, false);
       }
     }
   }

@@ -152,12 +152,12 @@ final class ChecksumLookup {
     SectorRange inside = inside(range);
     if (parts.writes().isDoubtful()) {
       values.drop(range);
-    } else if (bitmap.isAnyNeeded(inside)) {
+    } else if (bitmap.hasUntrackedWrites(inside)) {
       BitmapGeometry geometry = bitmap.geometry();
       long last = (inside.end() - 1) / geometry.chunkSectors();
       for (long chunk = inside.start() / geometry.chunkSectors(); chunk <= last; chunk++) {
         var all = SectorRange.ofLength(chunk * geometry.chunkSectors(), geometry.chunkSectors());
-        if (bitmap.isAnyNeeded(inside(all))) {
+        if (bitmap.hasUntrackedWrites(inside(all))) {
           values.drop(all);
         }
       }

@@ -56,6 +56,8 @@ public final class Checksums implements ChecksumControl {
   private final ReadRepair repair;
   private final Superblocks superblocks;
   private final WrongData wrongData;
+  private final DamageLog damage;
+  private final Reconciler reconciler;
   private final ChecksumWork work;
   private volatile Optional<KeptChecksums> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
@@ -67,12 +69,38 @@ public final class Checksums implements ChecksumControl {
     this.parts = parts;
     this.repair = repair;
     this.superblocks = parts.superblocks();
-    this.wrongData = new WrongData(parts);
+    this.damage =
+        new DamageLog(
+            new DamageStorage(
+                parts.uuid(),
+                parts.members(),
+                parts.gate(),
+                parts.writes(),
+                parts.expected(),
+                parts::damageArea),
+            parts.cluster(),
+            parts.isReadOnly(),
+            () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
+            parts.env());
+    this.reconciler = new Reconciler(parts.bitmap(), damage, parts.isShared());
+    this.wrongData = new WrongData(parts, damage);
     this.work = new ChecksumWork(parts, this);
   }
 
   Optional<KeptChecksums> kept() {
     return kept;
+  }
+
+  DamageLog damage() {
+    return damage;
+  }
+
+  Reconciler reconciler() {
+    return reconciler;
+  }
+
+  WrongData wrongData() {
+    return wrongData;
   }
 
   boolean verifiesAll() {

@@ -20,8 +20,13 @@ final class CountedWrite {
    * @param failed rises when a write has left the members of unknown equality, before its range is
    *     let go
    * @param copyDue called then
+   * @param written called when all members have the data of a write
    */
-  record Account(AtomicLong failed, Runnable copyDue, Consumer<ArrayEvent> events) {}
+  record Account(
+      AtomicLong failed,
+      Runnable copyDue,
+      Consumer<ArrayEvent> events,
+      Consumer<SectorRange> written) {}
 
   private final SectorRange range;
   private final WriteIntentBitmap bits;
@@ -70,6 +75,7 @@ final class CountedWrite {
     try {
       note.run();
       noted = true;
+      account.written.accept(range);
     } finally {
       end(noted);
     }

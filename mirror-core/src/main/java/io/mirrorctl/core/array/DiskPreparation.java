@@ -369,7 +369,7 @@ final class DiskPreparation {
     try {
       for (int slot = 0; slot < headers.size(); slot++) {
         if (headers.get(slot) instanceof BitmapHeaderRead.Valid) {
-          SlotStorage.loadSlot(candidate, slot, parts.bitmap());
+          SlotStorage.loadSlot(candidate, slot, parts.bitmap(), true);
         }
       }
       parts.bitmap().rewriteAll();

@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
 import java.io.IOException;
@@ -11,6 +12,7 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.SortedMap;
 import java.util.TreeMap;
 
@@ -108,6 +110,39 @@ final class MemberImages implements AutoCloseable {
     return images
         .get(leg)
         .slice((int) (first * BLOCK_BYTES - range.startBytes()), count * BLOCK_BYTES);
+  }
+
+  /** Returns the part of a member's image that holds these sectors. */
+  ByteBuffer slice(Leg leg, SectorRange sectors) {
+    return images
+        .get(leg)
+        .slice((int) (sectors.startBytes() - range.startBytes()), (int) sectors.lengthBytes());
+  }
+
+  /** Returns each member's copy of a block. */
+  Map<Leg, ByteBuffer> copiesOf(long block) {
+    return Maps.toMap(images.keySet(), leg -> blocks(leg, block, 1));
+  }
+
+  /** Returns the key of a member's image, or of the first image if that member has none. */
+  Leg legOf(Optional<Leg> wanted) {
+    return images.keySet().stream()
+        .filter(leg -> wanted.isPresent() && leg.member() == wanted.get().member())
+        .findFirst()
+        .orElse(images.keySet().iterator().next());
+  }
+
+  /** Returns the ranges in which a member does not hold the given blocks. */
+  List<SectorRange> deviations(Leg leg, Map<Long, ByteBuffer> data) {
+    return Blocks.where(
+            range,
+            block -> data.containsKey(block) && !data.get(block).equals(blocks(leg, block, 1)))
+        .ranges();
+  }
+
+  /** Returns whether the range is a hole on all members, in which case there are no images. */
+  boolean isHole() {
+    return isHole;
   }
 
   /** The values of the whole blocks that are the same on all members. */

@@ -47,7 +47,7 @@ public final class MirrorArray implements Closeable {
     var removed = new RemovedDisks();
     this.parts = parts;
     this.checksums = new Checksums(parts, repair);
-    this.data = new ArrayData(parts, repair, new ChecksumRequests(parts, checksums));
+    this.data = new ArrayData(parts, repair, checksums);
     this.redo = new ArrayRedo(parts, data);
     this.replay = new RedoReplay(redo, parts, data);
     this.sync = new SyncWork(parts, new RangeCopy(parts, repair, checksums), checksums);
@@ -75,6 +75,8 @@ public final class MirrorArray implements Closeable {
             parts.env());
 
     // all calls from a part to one that is built on it
+    parts.suspended().onChange(checksums.damage()::windowsChanged);
+    repair.verifyBy(() -> checksums.kept().map(KeptChecksums::verifier));
     parts.storage().beforeFlush(checksums::writeMarks);
     parts.expected().whenLost(use::taken, use::overruled);
     parts.events().listen(note::happened);
@@ -167,6 +169,11 @@ public final class MirrorArray implements Closeable {
   /** Whether the array has checksums, and what they have found. */
   public Checksums checksums() {
     return checksums;
+  }
+
+  /** Returns the persistent findings of checks, reads and recoveries. */
+  public DamageLog damage() {
+    return checksums.damage();
   }
 
   /** What the array's user keeps on its disks. */

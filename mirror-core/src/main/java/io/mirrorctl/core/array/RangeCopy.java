@@ -26,9 +26,13 @@ import java.util.function.Predicate;
  * from another one where {@link LateData} says so. The range is held, so no write comes in between.
  * A target that fails is failed; a source that cannot be read makes way for the next one, and is
  * failed when it cannot be mended. A member that is filled gets all that can be read, and has the
- * rest in its bad-block log. A source that does not match its checksums is mended first.
+ * rest in its bad-block log. If the array has checksums, {@link Reconciler} first gives the source
+ * the correct data.
  */
 final class RangeCopy {
+  /** How often a source may return different data before it is copied unverified. */
+  private static final int MAX_ATTEMPTS = 3;
+
   private final ArrayParts parts;
   private final MemberChanges members;
   private final IoGate gate;
@@ -138,12 +142,78 @@ final class RangeCopy {
       throws IOException {
     Optional<KeptChecksums> kept = checksums.kept();
     BlockValues expected = kept.isEmpty() ? BlockValues.EMPTY : kept.get().lookup().expected(range);
-    Result result = copyHeld(range, wanted, buffer.duplicate(), expected);
+    boolean equalizes = members.current().inSync().stream().anyMatch(wanted);
+    Result result =
+        kept.isPresent() && needsComparison(range, expected, equalizes)
+            ? Result.SUSPECT
+            : copyHeld(range, wanted, buffer.duplicate(), expected);
+    for (int attempt = 0; result == Result.SUSPECT && attempt < MAX_ATTEMPTS; attempt++) {
+      result =
+          copyHeld(
+              range,
+              wanted,
+              buffer.duplicate(),
+              reconcileHeld(kept.orElseThrow(), range, equalizes));
+    }
     if (result != Result.SUSPECT) {
       return result;
     }
-    kept.orElseThrow().verifier().mend(range);
+    checksums.damage().uncertain(BadBlockLog.of(range));
     return copyHeld(range, wanted, buffer, BlockValues.EMPTY);
+  }
+
+  /** Returns whether a source that matches the expected checksums may still be the wrong one. */
+  private boolean needsComparison(SectorRange range, BlockValues expected, boolean equalizes)
+      throws IOException {
+    if (checksums.damage().isListed(range)) {
+      return true;
+    }
+    List<Leg> inSync = members.readable();
+    if (!equalizes && (inSync.size() < 2 || (!parts.isShared() && Blocks.areAllKnown(expected)))) {
+      return false;
+    }
+    gate.enter();
+    try {
+      return !members.readable().stream().allMatch(leg -> Legs.isHole(leg, range));
+    } finally {
+      gate.exit();
+    }
+  }
+
+  /** Reconciles the in-sync members in a range that is not copied. */
+  void reconcile(KeptChecksums kept, SectorRange range) throws IOException {
+    ArrayData.inPieces(
+        range.startBytes(),
+        range.startBytes() + range.lengthBytes(),
+        ReadPolicy.UNIT_BYTES,
+        (at, length) -> {
+          SectorRange piece = SectorRange.coveringBytes(at, length);
+          try (var _ = parts.ranges().acquire(piece)) {
+            for (SectorRange part : members.current().alike(BadBlockLog.of(piece))) {
+              var _ = reconcileHeld(kept, part, true);
+            }
+          }
+        });
+  }
+
+  /** Returns the checksums of the data that was selected. */
+  private BlockValues reconcileHeld(KeptChecksums kept, SectorRange range, boolean equalizes)
+      throws IOException {
+    BlockValues selected = BlockValues.none(range);
+    checksums
+        .reconciler()
+        .reconcile(
+            kept,
+            range,
+            part -> source(members.current(), part),
+            equalizes,
+            (offset, data) -> {
+              BlockValues values = BlockValues.of(offset, data);
+              for (long block = values.first(); block < values.end(); block++) {
+                selected.set(block, values.get(block));
+              }
+            });
+    return selected;
   }
 
   private Result copyHeld(
@@ -181,7 +251,7 @@ final class RangeCopy {
       gate.exit();
     }
     if (source == null || unreadable.isPresent()) {
-      return copyByPieces(range, wanted, buffer.clear(), unreadable, set);
+      return copyByPieces(range, wanted, buffer.clear(), unreadable, set, expected);
     }
     return ended(failures, overwritten);
   }
@@ -214,7 +284,8 @@ final class RangeCopy {
       Predicate<Leg> wanted,
       ByteBuffer buffer,
       Optional<Legs.Failure> unreadable,
-      MemberSet set)
+      MemberSet set,
+      BlockValues expected)
       throws IOException {
     buffer.limit((int) range.lengthBytes());
     Leg mended = unreadable.map(Legs.Failure::leg).orElse(null);
@@ -232,6 +303,9 @@ final class RangeCopy {
       repair.gather(range.startBytes(), buffer);
     }
     buffer.clear().limit((int) range.lengthBytes());
+    if (lost.isEmpty() && expected.contradicts(range.startBytes(), buffer)) {
+      return Result.SUSPECT;
+    }
     List<Legs.Failure> failures = new ArrayList<>();
     BadBlockLog readable = BadBlockLog.of(range).without(lost);
     Map<Member, BadBlockLog> overwritten;

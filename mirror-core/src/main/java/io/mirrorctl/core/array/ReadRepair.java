@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -30,12 +31,19 @@ final class ReadRepair {
   private final ArrayOptions options;
   private final LargestSector unit;
 
+  private volatile Supplier<Optional<Verifier>> verifier = Optional::empty;
+
   ReadRepair(ArrayParts parts) {
     this.parts = parts;
     this.members = parts.members();
     this.gate = parts.gate();
     this.options = parts.options();
     this.unit = parts.unit();
+  }
+
+  /** Sets the verifier of replacement data, which exists while the array has checksums. */
+  void verifyBy(Supplier<Optional<Verifier>> current) {
+    verifier = current;
   }
 
   /**
@@ -50,7 +58,7 @@ final class ReadRepair {
       readHeld(failure, offset, into, failure.leg().member(), !parts.isShared());
       return;
     }
-    SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
+    SectorRange range = toHold(offset, into.remaining());
     try (ClusterPort.Permit permit = parts.cluster().beginRepair()) {
       try {
         // rewriting beside another node's writes would undo them
@@ -101,6 +109,23 @@ final class ReadRepair {
       }
     }
     return lost;
+  }
+
+  /** A checksum can be verified only while its entire block is held. */
+  private SectorRange toHold(long offset, int length) {
+    SectorRange sectors = SectorRange.coveringBytes(offset, length);
+    var array = new SectorRange(0, Math.max(sectors.end(), members.current().sizeSectors()));
+    return verifier.get().isEmpty()
+        ? sectors
+        : AlignedRequests.blocks(offset, length).intersection(array);
+  }
+
+  private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException {
+    Optional<Verifier> current = verifier.get();
+    return current.isEmpty()
+        || unreadable.isEmpty()
+        || current.get().verifyReplacement(offset, data, unreadable);
   }
 
   private boolean isRead(long offset, ByteBuffer into, Errors errors, Member asked)
@@ -218,7 +243,7 @@ final class ReadRepair {
       }
       failure = readOther(offset, into.duplicate(), unreadable, asked, failure);
     }
-    if (mends && !options.readOnly()) {
+    if (mends && !options.readOnly() && isVerified(offset, into, unreadable)) {
       mendAll(unreadable, offset, into.duplicate());
     }
     members.awaitSettled();
@@ -281,7 +306,7 @@ final class ReadRepair {
       }
       if (failure != null) {
         // a member that comes back by bitmap lacks it
-        parts.bitmap().markNeeded(SectorRange.coveringBytes(offset, good.remaining()));
+        parts.bitmap().markMissed(SectorRange.coveringBytes(offset, good.remaining()));
         parts.writes().lose(failure);
       }
     }

@@ -101,6 +101,15 @@ public final class Scrubbing {
     return Optional.of(new SectorRange(from, Math.max(from + 1, last.end())));
   }
 
+  /** Reads the sector at which an interrupted check continues; 0 if the last check completed. */
+  public long resumePosition() throws IOException {
+    checksums.damage().refresh();
+    long sector = checksums.damage().findings().checkPosition();
+    return sector < sizeSectors()
+        ? sector - sector % (ReadPolicy.UNIT_BYTES / SectorRange.SECTOR_BYTES)
+        : 0;
+  }
+
   /** Refuses a correction that has no source. */
   public void validate(Correction correction) throws ArrayException {
     if (correction instanceof Correction.FromDisk from
@@ -186,10 +195,25 @@ public final class Scrubbing {
               || correction instanceof Correction.FromReader)) {
         kept.verifier().mend(copies, judgement);
         left = compare(copies, copies.contradicting(judgement.values()));
+      } else if (kept != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
+        kept.verifier()
+            .record(
+                copies,
+                judgement.wrong().isEmpty()
+                    ? kept.verifier().judge(copies).values()
+                    : judgement.values());
       }
       if (correction.isRepair() && !left.isEmpty()) {
         correct(range, left, copies.images(), correction);
+        acceptDamage(range);
       } else if (kept != null) {
+        if (correction.isRepair()) {
+          acceptDamage(range);
+        }
+        if (checksums.damage().isListed(range)) {
+          // A new checksum would make damaged data look correct.
+          checksums.damage().findings().damaged().ranges().forEach(common::drop);
+        }
         checksums.work().learn(kept, range, common, expected);
       }
       return found;
@@ -223,6 +247,15 @@ public final class Scrubbing {
       }
     }
     return found;
+  }
+
+  /** After a repair, the remaining copy is the correct one by definition. */
+  private void acceptDamage(SectorRange range) {
+    checksums.wrongData().stamps().changed(range);
+    if (checksums.damage().isListed(range)) {
+      BadBlockLog all = BadBlockLog.of(range);
+      checksums.damage().compared(all, all, BadBlockLog.EMPTY, BadBlockLog.EMPTY);
+    }
   }
 
   private static ImmutableList<ImmutableList<String>> groups(

@@ -237,9 +237,14 @@ final class SlotStorage implements BitmapStorage {
    * on which they cannot be read is failed, as it may be the only one with a bit.
    */
   void load(int other, WriteIntentBitmap bitmap) throws IOException {
+    load(other, bitmap, false);
+  }
+
+  /** Loads a slot; see {@link WriteIntentBitmap#load(BitmapGeometry, ByteBuffer, boolean)}. */
+  void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
     for (Leg leg : members.readable()) {
       try {
-        loadSlot(Candidate.read(leg.member().device()), other, bitmap);
+        loadSlot(Candidate.read(leg.member().device()), other, bitmap, tracked);
       } catch (IOException e) {
         writes.lose(new Legs.Failure(leg, e));
         throw new DeviceException(
@@ -254,12 +259,13 @@ final class SlotStorage implements BitmapStorage {
    * Adds the bits of a slot, as one disk has them, to the bitmap. A slot made for another size
    * counts as far as it goes; what is beyond is needed.
    */
-  static void loadSlot(Candidate candidate, int slot, WriteIntentBitmap bitmap) throws IOException {
+  static void loadSlot(Candidate candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
+      throws IOException {
     SlotImage image = candidate.metadata().readSlot(candidate.device(), slot);
     BitmapGeometry then = image.geometry();
     BitmapGeometry now = bitmap.geometry();
     if (then.equals(now)) {
-      bitmap.load(now, image.bits());
+      bitmap.load(now, image.bits(), tracked);
       return;
     }
     byte[] fitted = new byte[Math.toIntExact(now.bitmapBytes())];
@@ -273,7 +279,7 @@ final class SlotStorage implements BitmapStorage {
     } else {
       Arrays.fill(fitted, (byte) 0xFF);
     }
-    bitmap.load(now, ByteBuffer.wrap(fitted));
+    bitmap.load(now, ByteBuffer.wrap(fitted), tracked);
   }
 
   /**

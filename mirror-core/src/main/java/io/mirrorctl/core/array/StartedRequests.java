@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.List;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
@@ -47,6 +48,9 @@ final class StartedRequests {
       return false;
     }
     if (parts.watch().threads().get() >= MOST_THREADS) {
+      return false;
+    }
+    if (transfer.isWrite() && !data.guard().partialBlocks(offset, length).isEmpty()) {
       return false;
     }
     boolean started =
@@ -219,7 +223,10 @@ final class StartedRequests {
       int length = into.remaining();
       ReaderChoice.Part part = readers.parts(set, offset, length, 1, false).getFirst();
       Member member = part.leg().member();
-      if (part.length() == length && member.takesWhole(offset, length) && transfer.mayBegin()) {
+      if (part.length() == length
+          && !data.guard().awaitsResync(SectorRange.coveringBytes(offset, length))
+          && member.takesWhole(offset, length)
+          && transfer.mayBegin()) {
         Read read = new Read(set, part, failedBefore, into, transfer, held);
         member.reading(offset, into, readers.isElsewhere(set, part)).submit(batch, false, read);
         started = true;
@@ -239,6 +246,8 @@ final class StartedRequests {
     private final MemberSet set;
     private final ReaderChoice.Part part;
     private final long failedBefore;
+    private final SectorRange range;
+    private final long stamp;
     private final ByteBuffer into;
     private final Transfer transfer;
 
@@ -255,6 +264,8 @@ final class StartedRequests {
       this.set = set;
       this.part = part;
       this.failedBefore = failedBefore;
+      this.range = SectorRange.coveringBytes(part.offset(), part.length());
+      this.stamp = data.misreads().stamp(range);
       this.into = into;
       this.transfer = transfer;
       this.held = held;
@@ -284,6 +295,7 @@ final class StartedRequests {
     private boolean mayBeUndone() {
       try {
         return data.isRaced(set, part, failedBefore)
+            || (held.isEmpty() && data.mayHaveSeenWrite(range, failedBefore))
             || (parts.members().isUnsettled() && readers.mayBeUndone(set, part));
       } catch (IOException e) {
         return true;
@@ -298,7 +310,7 @@ final class StartedRequests {
     private Transfer.Outcome again(@Nullable Throwable thrown, boolean isRead) {
       try {
         if (isRead) {
-          data.checksums().verify(part.offset(), into, held.isPresent());
+          data.misreads().verify(part.offset(), into, held.isPresent(), List.of(part), stamp);
         } else if (thrown != null && !(thrown instanceof LateException)) {
           repair.read(
               Legs.Failure.of(part.leg(), thrown), part.offset(), into.slice(), held.isPresent());

@@ -13,6 +13,7 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BiConsumer;
 
 /**
  * Where other nodes are copying, so that this node does not write there (invariant I3), and where
@@ -35,6 +36,7 @@ final class SuspendList {
   private final boolean shared;
   private final Ticker ticker;
   private String closed;
+  private volatile BiConsumer<List<SectorRange>, List<SectorRange>> listener = (_, _) -> {};
 
   /** A write that waits; equal to no other. */
   private static final class Waiter {
@@ -53,6 +55,11 @@ final class SuspendList {
   SuspendList(boolean shared, Ticker ticker) {
     this.shared = shared;
     this.ticker = ticker;
+  }
+
+  /** Sets the receiver of a node's old and new windows. It must not block. */
+  void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
+    listener = receiver;
   }
 
   /** Whether other nodes may copy. */
@@ -148,6 +155,7 @@ final class SuspendList {
   void suspend(int slot, List<SectorRange> ranges) {
     lock.lock();
     try {
+      listener.accept(windows.getOrDefault(slot, List.of()), ranges);
       if (ranges.isEmpty()) {
         windows.remove(slot);
       } else {

@@ -4,6 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -33,6 +34,15 @@ public final class SyncPass {
   private final BitmapGeometry geometry;
   private long openChunk = -1;
   private boolean openNeeded;
+
+  /** Whether the open chunk is also copied between the in-sync members. */
+  private boolean openEqualized;
+
+  /** Whether the checksums of the open chunk become invalid when it has been copied. */
+  private boolean openUntracked;
+
+  /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
+  private long reconciledUpTo;
 
   /** The next page of checksums that members being filled get; -1 if they have all. */
   private int checksumPage;
@@ -96,9 +106,8 @@ public final class SyncPass {
     if (chunk != openChunk) {
       openNeeded = bitmap.startSync(chunk);
       openChunk = chunk;
-      if (openNeeded) {
-        checksums.forget(geometry.chunkRange(chunk));
-      }
+      openEqualized = openNeeded && (checksums.kept().isEmpty() || bitmap.mayDiffer(chunk));
+      openUntracked = openNeeded && bitmap.hasUntrackedWrites(geometry.chunkRange(chunk));
     }
     if (!openNeeded) {
       at = firstWanted(chunk, at);
@@ -179,16 +188,43 @@ public final class SyncPass {
    */
   public boolean copy(SectorRange range) throws IOException {
     boolean dirty = openNeeded;
+    boolean equalizes = openEqualized;
+    if (openUntracked && endsChunk(range)) {
+      reconcileRestOfPages();
+    }
     boolean done =
         copy.copy(
             range,
             leg ->
-                dirty
+                equalizes
+                    || (dirty && !leg.isInSync())
                     || (leg.state() instanceof MemberState.Recovering r
                         && !r.byBitmap()
                         && r.recoveryOffset() < range.end()),
             this::isCurrent);
     return done && isCurrent();
+  }
+
+  /**
+   * Checksums are discarded in whole pages, which extend beyond the open chunk. This uses them
+   * there one last time. A shared array has no window for those sectors, and only reports
+   * differences later.
+   */
+  private void reconcileRestOfPages() throws IOException {
+    KeptChecksums kept = checksums.kept().orElse(null);
+    if (kept == null || parts.isShared()) {
+      return;
+    }
+    SectorRange chunk = geometry.chunkRange(openChunk);
+    for (int page = kept.area().firstPage(chunk); page < kept.area().endPage(chunk); page++) {
+      SectorRange sectors = kept.area().rangeOf(page);
+      if (sectors.end() > reconciledUpTo) {
+        for (SectorRange rest : BadBlockLog.of(sectors).without(chunk).ranges()) {
+          copy.reconcile(kept, rest);
+        }
+        reconciledUpTo = sectors.end();
+      }
+    }
   }
 
   /** Whether the members are still those with which the pass began. */
@@ -276,6 +312,7 @@ public final class SyncPass {
     if (filled.isEmpty()) {
       return bitmap.neededChunks() == 0;
     }
+    checksums.damage().replicate();
     boolean[] activated = {false};
     members.change(now -> {
       activated[0] =
@@ -322,9 +359,20 @@ public final class SyncPass {
 
   private void closeChunk(boolean copied) {
     if (openChunk >= 0) {
+      if (copied && openUntracked) {
+        discardChecksums(openChunk);
+      }
       bitmap.endSync(openChunk, copied);
       openChunk = -1;
     }
+  }
+
+  private void discardChecksums(long chunk) {
+    checksums.forget(geometry.chunkRange(chunk));
+    checksums
+        .kept()
+        .ifPresent(
+            kept -> checksums.reconciler().setBlank(kept, geometry.chunkRange(chunk), false));
   }
 
   private static MemberSet activate(MemberSet now, List<Member> filled) {

@@ -99,7 +99,7 @@ public final class SyncWork {
     } else {
       for (int slot = 0; slot < bitmap.header().slots(); slot++) {
         if (slot != cluster.slot()) { // also of nodes that are joining or leaving
-          storage.load(slot, bitmap);
+          storage.load(slot, bitmap, true);
         }
       }
       storage.keepEventsCleared(bitmap);

@@ -11,28 +11,31 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.function.LongPredicate;
+import java.util.function.Predicate;
 
 /**
- * Decides by checksums which members hold the right data, and mends the others (invariant I14).
+ * Compares the members with valid checksums, repairs corrupt copies (invariant I14), and records
+ * what remains in the {@link DamageLog}.
  *
  * <ul>
- *   <li>Some members match: the others are rewritten from them.
- *   <li>None matches, and they are equal, or there is only one: the checksum may be what is wrong.
- *       Clients get the data, and the operator an alarm.
- *   <li>None matches, and they differ: clients get an error.
+ *   <li>If a member matches, the others are rewritten from it.
+ *   <li>If none matches and all readable copies are equal, the checksum itself may be wrong.
+ *       Clients receive the data, and the block is reported as damaged.
+ *   <li>If none matches and the copies differ, clients receive an error.
  * </ul>
  *
- * <p>In the last two cases the value stays, as a disk that is away may hold the right data. A write
- * or a repair ends them.
+ * <p>In the last two cases the checksum is kept, because an offline member may hold the correct
+ * data.
  *
  * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
  */
@@ -66,54 +69,157 @@ final class Verifier {
     return new Judgement(values, copies.contradicting(values));
   }
 
-  /** Judges and mends a range of at most a read unit. */
+  /** Reads at most one read unit from all in-sync members. */
+  MemberImages read(SectorRange range) throws IOException {
+    return MemberImages.read(parts, repair, range, false);
+  }
+
+  /** Verifies and repairs at most one read unit. */
   void mend(SectorRange range) throws IOException {
-    try (MemberImages copies = MemberImages.read(parts, repair, range, false)) {
-      mend(copies, judge(copies));
+    try (MemberImages copies = read(range)) {
+      if (!copies.contradicting(lookup.expected(range)).isEmpty()) {
+        mend(copies, judge(copies));
+      }
     }
   }
 
-  /** Gives wrong members the right data, in their images and, unless read-only, on their disks. */
+  /** Repairs corrupt copies in the images and, unless the array is read-only, on the members. */
   void mend(MemberImages copies, Judgement judgement) throws IOException {
-    LongPredicate isUnresolved = block -> right(copies, judgement, block).isEmpty();
-    for (SectorRange run : runs(judgement, isUnresolved.and(copies::areEqualAt))) {
+    Map<Long, ByteBuffer> correct = new HashMap<>();
+    for (long block : judgement.wrong().keySet()) {
+      correctCopy(block, copies.copiesOf(block), judgement.values().get(block))
+          .ifPresent(data -> correct.put(block, data));
+    }
+    LongPredicate isUnresolved =
+        block -> judgement.wrong().containsKey(block) && !correct.containsKey(block);
+    for (SectorRange run :
+        Blocks.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
       wrongData.unresolved(run, false);
     }
-    for (SectorRange run : runs(judgement, isUnresolved.and(b -> !copies.areEqualAt(b)))) {
+    for (SectorRange run :
+        Blocks.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b))).ranges()) {
       wrongData.unresolved(run, true);
     }
     for (Leg leg : copies.images().keySet()) {
-      LongPredicate isWrong = block -> judgement.wrong().get(block).contains(leg);
-      for (SectorRange run : runs(judgement, isWrong.and(isUnresolved.negate()))) {
-        long first = run.startBytes() / BLOCK_BYTES;
-        int count = (int) (run.lengthBytes() / BLOCK_BYTES);
-        for (long block = first; block < first + count; block++) {
-          Leg right = right(copies, judgement, block).orElseThrow();
-          copies.blocks(leg, block, 1).put(copies.blocks(right, block, 1));
+      for (SectorRange run : copies.deviations(leg, correct)) {
+        wrongData.found(leg.member(), run, replace(copies, leg, run, correct));
+      }
+    }
+    record(copies, judgement.values());
+  }
+
+  /**
+   * A valid checksum proves that the block is unchanged, so even a returning member may supply it.
+   */
+  private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
+      throws IOException {
+    Optional<Leg> source = SourceChoice.matching(inSync, checksum);
+    if (source.isPresent()) {
+      return source.map(inSync::get);
+    }
+    Map<Leg, ByteBuffer> recovering = readRecovering(block);
+    return SourceChoice.matching(recovering, checksum).map(recovering::get);
+  }
+
+  /** Reads a block from the members that are being rebuilt. */
+  Map<Leg, ByteBuffer> readRecovering(long block) throws IOException {
+    return readBlock(block, Leg::isRecovering);
+  }
+
+  /** Members that cannot read the block are omitted. */
+  private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
+    Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
+    long offset = block * BLOCK_BYTES;
+    parts.gate().enter();
+    try {
+      for (Leg leg : parts.members().current().receiving()) {
+        if (wanted.test(leg)
+            && !parts.members().isCondemned(leg.member())
+            && leg.member().canRead(offset, BLOCK_BYTES)) {
+          ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
+          if (Legs.attempt(leg, _ -> leg.member().read(offset, data.duplicate())).isEmpty()) {
+            copies.put(leg, data);
+          }
         }
-        boolean isCorrected =
-            !parts.isReadOnly() && rewrite(leg.member(), run, copies.blocks(leg, first, count));
-        wrongData.found(leg.member().disk(), run, isCorrected);
       }
+    } finally {
+      parts.gate().exit();
     }
+    return copies;
   }
 
-  private static Optional<Leg> right(MemberImages copies, Judgement judgement, long block) {
-    List<Leg> wrong = judgement.wrong().getOrDefault(block, List.of());
-    return copies.images().keySet().stream().filter(leg -> !wrong.contains(leg)).findFirst();
+  /**
+   * Verifies the data that is about to replace unreadable sectors of one block, and corrects it if
+   * another member matches the checksum.
+   *
+   * @return false if the data is corrupt, so that the unreadable copy may be the only correct one
+   */
+  boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException {
+    long block = offset / BLOCK_BYTES;
+    SectorRange range = Blocks.sectorsOf(block);
+    int checksum = lookup.proven(range, false).get(block);
+    if (checksum == BlockValues.NONE || BlockValues.of(offset, data).get(block) == checksum) {
+      return true;
+    }
+    checksum = lookup.proven(range, true).get(block);
+    Map<Leg, ByteBuffer> copies =
+        readBlock(block, leg -> leg.isInSync() && !unreadable.contains(leg.member()));
+    if (checksum == BlockValues.NONE || copies.isEmpty()) {
+      return true;
+    }
+    Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
+    correct.ifPresentOrElse(
+        copy -> Blocks.copyOverlap(range.startBytes(), copy, offset, data),
+        () ->
+            wrongData.damage.compared(
+                BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
+    return correct.isPresent();
   }
 
-  /** These of the blocks that a member does not match, adjoining ones together. */
-  private static List<SectorRange> runs(Judgement judgement, LongPredicate wanted) {
-    List<SectorRange> runs = new ArrayList<>();
-    for (long block : judgement.wrong().keySet()) {
-      if (wanted.test(block)) {
-        SectorRange next = SectorRange.coveringBytes(block * BLOCK_BYTES, BLOCK_BYTES);
-        boolean adjoins = !runs.isEmpty() && runs.getLast().end() == next.start();
-        runs.add(new SectorRange(adjoins ? runs.removeLast().start() : next.start(), next.end()));
-      }
+  /** Updates the damage log with the current state of the images, given their valid checksums. */
+  void record(MemberImages copies, BlockValues values) {
+    SectorRange range = copies.range();
+    SortedMap<Long, List<Leg>> wrong = copies.contradicting(values);
+    int members = copies.images().size();
+    if ((members == 0 && !copies.isHole())
+        || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
+      return;
     }
-    return runs;
+    BadBlockLog damaged =
+        Blocks.where(
+            range, block -> wrong.containsKey(block) && wrong.get(block).size() == members);
+    // Members are expected to differ where a resync is pending.
+    BadBlockLog differing =
+        Blocks.where(
+            range,
+            block ->
+                !copies.areEqualAt(block)
+                    && !parts
+                        .bitmap()
+                        .mayDiffer(
+                            Blocks.sectorsOf(block).start()
+                                / parts.bitmap().geometry().chunkSectors()));
+    wrongData.damage.compared(
+        BadBlockLog.of(range),
+        Blocks.where(range, block -> values.get(block) != BlockValues.NONE),
+        damaged,
+        differing.without(damaged));
+  }
+
+  /**
+   * Replaces blocks in a member's image, and returns whether they were also written to the member.
+   */
+  boolean replace(MemberImages copies, Leg leg, SectorRange run, Map<Long, ByteBuffer> data)
+      throws IOException {
+    for (long block : Blocks.within(run)) {
+      copies.blocks(leg, block, 1).put(data.get(block).duplicate());
+    }
+    try {
+      return !parts.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
+    } finally {
+      wrongData.stamps.changed(run);
+    }
   }
 
   /**
@@ -172,10 +278,7 @@ final class Verifier {
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
     ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
-    long from = Math.max(start, offset);
-    long to = Math.min(start + BLOCK_BYTES, offset + into.remaining());
-    into.put(
-        into.position() + (int) (from - offset), right, (int) (from - start), (int) (to - from));
+    Blocks.copyOverlap(start, right, offset, into);
   }
 
   /**
@@ -185,6 +288,7 @@ final class Verifier {
    * <p>Threading: any thread.
    */
   static final class WrongData {
+    private static final System.Logger LOG = System.getLogger(Verifier.class.getName());
     private static final long QUIET_NANOS = TimeUnit.MINUTES.toNanos(1);
 
     private final ArrayParts parts;
@@ -192,12 +296,35 @@ final class Verifier {
     private final Map<List<Object>, Long> lastReported = new HashMap<>();
     private long unresolved;
 
-    WrongData(ArrayParts parts) {
+    private final DamageLog damage;
+    private final ChangeStamps stamps = new ChangeStamps();
+
+    WrongData(ArrayParts parts, DamageLog damage) {
+      this.damage = damage;
       this.parts = parts;
     }
 
-    /** A disk held wrong data there, and another one the right ones. */
-    void found(String disk, SectorRange range, boolean isCorrected) {
+    ChangeStamps stamps() {
+      return stamps;
+    }
+
+    /** Counts a block that a member returned corrupt once, and correctly when it was read again. */
+    void misread(Member member, SectorRange range) {
+      found(member, range, false);
+      if (isDue(List.of("misread", member.disk()))) {
+        LOG.log(
+            System.Logger.Level.WARNING,
+            "{0}: {1} returned data that did not match its checksum at sectors {2}, but a second read was correct; check the cable, the controller and the memory",
+            parts.name(),
+            member.disk(),
+            range);
+      }
+    }
+
+    /** Counts blocks that were corrupt on one member and correct on another. */
+    void found(Member member, SectorRange range, boolean isCorrected) {
+      String disk = member.disk();
+      damage.countWrongBlocks(member.uuid(), blocks(range));
       synchronized (this) {
         byDisk.merge(disk, blocks(range), Long::sum);
       }
@@ -221,15 +348,18 @@ final class Verifier {
     }
 
     private void report(ArrayEvent event, String disk) {
-      List<Object> kind = List.of(event.getClass(), disk);
-      long now = parts.env().ticker().read();
-      synchronized (this) {
-        if (now - lastReported.getOrDefault(kind, now - QUIET_NANOS) < QUIET_NANOS) {
-          return;
-        }
-        lastReported.put(kind, now);
+      if (isDue(List.of(event.getClass(), disk))) {
+        parts.happened(event);
       }
-      parts.happened(event);
+    }
+
+    private synchronized boolean isDue(List<Object> kind) {
+      long now = parts.env().ticker().read();
+      if (now - lastReported.getOrDefault(kind, now - QUIET_NANOS) < QUIET_NANOS) {
+        return false;
+      }
+      lastReported.put(kind, now);
+      return true;
     }
 
     synchronized ImmutableMap<String, Long> byDisk() {

@@ -55,6 +55,12 @@ public final class WriteIntentBitmap {
   /** One sweep or resize at a time; taken before {@link #lock}. */
   private final ReentrantLock sweeping = new ReentrantLock();
 
+  /** See {@link #hasUntrackedWrites}. A flag is set before its chunk becomes needed. */
+  private final ChunkFlags untracked = new ChunkFlags();
+
+  /** The chunks that were at the end of the array when it grew, and are therefore partly new. */
+  private final ChunkFlags extended = new ChunkFlags();
+
   private final ChunkCounters counters;
   private final DurableSlot slot;
   private final OpenWrites writes;
@@ -107,6 +113,15 @@ public final class WriteIntentBitmap {
    * lies past the end is ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
+    load(of, bits, false);
+  }
+
+  /**
+   * Adds the bits of a slot, like {@link #load(BitmapGeometry, ByteBuffer)}.
+   *
+   * @param tracked whether the bits only identify what a new or returning member needs
+   */
+  public void load(BitmapGeometry of, ByteBuffer bits, boolean tracked) {
     checkArgument(
         bits.remaining() == of.bitmapBytes(), "%s bytes of bits for %s", bits.remaining(), of);
     ByteBuffer from = bits.slice().order(ByteOrder.LITTLE_ENDIAN);
@@ -114,7 +129,7 @@ public final class WriteIntentBitmap {
       int bytes = Math.min(from.remaining(), STRETCH / Byte.SIZE);
       lock.lock();
       try {
-        merge(from.position() / Long.BYTES, from.slice(from.position(), bytes));
+        merge(from.position() / Long.BYTES, from.slice(from.position(), bytes), tracked);
       } finally {
         lock.unlock();
       }
@@ -122,7 +137,7 @@ public final class WriteIntentBitmap {
     }
   }
 
-  private void merge(int firstWord, ByteBuffer from) {
+  private void merge(int firstWord, ByteBuffer from, boolean tracked) {
     from.order(ByteOrder.LITTLE_ENDIAN);
     for (int word = firstWord; from.hasRemaining() && slot.bits().hasWord(word); word++) {
       long ones = 0;
@@ -134,6 +149,10 @@ public final class WriteIntentBitmap {
         }
       }
       for (long left = slot.merge(word, ones); left != 0; left &= left - 1) {
+        if (!tracked) {
+          long chunk = (long) word * Long.SIZE + Long.numberOfTrailingZeros(left);
+          untracked.set(chunk, chunk);
+        }
         need((long) word * Long.SIZE + Long.numberOfTrailingZeros(left));
       }
     }
@@ -200,6 +219,9 @@ public final class WriteIntentBitmap {
       return;
     }
     BitmapGeometry now = geometry;
+    if (!onAllMembers) {
+      untracked.set(now.firstChunk(range), now.lastChunk(range));
+    }
     trail.wrote(); // first: the sweep looks for writes that are under way, and then here
     writes.end(now.firstChunk(range), now.lastChunk(range), !onAllMembers);
   }
@@ -238,6 +260,27 @@ public final class WriteIntentBitmap {
     return false;
   }
 
+  /**
+   * Returns whether a chunk of the range is needed because of writes with an unknown outcome, as
+   * after a crash or a failed write. This is false for chunks that only a returning or new member
+   * needs.
+   */
+  public boolean hasUntrackedWrites(SectorRange range) {
+    long chunkSectors = geometry.chunkSectors();
+    long end = range.isEmpty() ? 0 : Math.min(range.end(), geometry.syncSizeSectors());
+    for (long chunk = range.start() / chunkSectors; chunk * chunkSectors < end; chunk++) {
+      if (CounterPage.isNeeded(counters.word(chunk)) && untracked.get(chunk)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Returns whether a needed chunk has to be copied between the in-sync members too. */
+  public boolean mayDiffer(long chunk) {
+    return untracked.get(chunk) || extended.get(chunk);
+  }
+
   /** Whether a chunk of the range has its bit set. */
   public boolean isAnyDirty(SectorRange range) {
     long chunkSectors = geometry.chunkSectors();
@@ -256,7 +299,12 @@ public final class WriteIntentBitmap {
    */
   public boolean startSync(long chunk) {
     CounterPage page = counters.pageOf(chunk);
-    return page != null && page.startSync(ChunkCounters.indexOf(chunk));
+    boolean needed = page != null && page.startSync(ChunkCounters.indexOf(chunk));
+    if (needed) {
+      untracked.copyStarted(chunk);
+      extended.copyStarted(chunk);
+    }
+    return needed;
   }
 
   /**
@@ -270,6 +318,8 @@ public final class WriteIntentBitmap {
     CounterPage page = counters.pageOf(chunk);
     if (page != null) {
       page.endSync(ChunkCounters.indexOf(chunk), copied);
+      untracked.copyEnded(chunk, copied);
+      extended.copyEnded(chunk, copied);
     }
   }
 
@@ -278,6 +328,14 @@ public final class WriteIntentBitmap {
    * needed.
    */
   public void markNeeded(SectorRange range) throws IOException {
+    if (!range.isEmpty()) {
+      untracked.set(geometry.firstChunk(range), geometry.lastChunk(range));
+    }
+    markMissed(range);
+  }
+
+  /** Like {@link #markNeeded}, for data that is equal on the members that remain in sync. */
+  public void markMissed(SectorRange range) throws IOException {
     if (range.isEmpty()) {
       return;
     }
@@ -290,12 +348,20 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /**
-   * Makes every chunk needed whose bit is set: when a member comes back by bitmap, once every new
-   * write includes it; or when a member may have lost writes that it had not flushed, before a
-   * flush of it can succeed again.
-   */
+  /** Makes every dirty chunk needed for a returning member, once all new writes include it. */
   public void markDirtyNeeded() {
+    needDirtyChunks(true);
+  }
+
+  /**
+   * Makes every dirty chunk needed because a member may have lost unflushed writes. This must
+   * precede the member's next successful flush.
+   */
+  public void markDirtyUntracked() {
+    needDirtyChunks(false);
+  }
+
+  private void needDirtyChunks(boolean tracked) {
     long chunk = 0;
     long chunks = geometry.chunks();
     while (chunk < chunks) {
@@ -304,6 +370,9 @@ public final class WriteIntentBitmap {
       try {
         SlotBits bits = slot.bits();
         for (chunk = bits.nextSet(chunk); chunk < end; chunk = bits.nextSet(chunk + 1)) {
+          if (!tracked) {
+            untracked.set(chunk, chunk);
+          }
           need(chunk);
         }
       } finally {
@@ -444,7 +513,7 @@ public final class WriteIntentBitmap {
       long unchanged = Math.min(header().syncSize(), resized.syncSizeSectors());
       changeSize(resized);
       if (!equal) {
-        markNeeded(new SectorRange(unchanged, resized.syncSizeSectors()));
+        markAdded(new SectorRange(unchanged, resized.syncSizeSectors()));
       }
       rewriteAll();
       update(
@@ -468,6 +537,15 @@ public final class WriteIntentBitmap {
       slot.covers(resized.syncSizeSectors());
     } finally {
       lock.unlock();
+    }
+  }
+
+  private void markAdded(SectorRange added) throws IOException {
+    if (!added.isEmpty()) {
+      extended.set(geometry.firstChunk(added), geometry.firstChunk(added));
+      untracked.set(
+          Math.ceilDiv(added.start(), geometry.chunkSectors()), geometry.lastChunk(added));
+      markMissed(added);
     }
   }
 

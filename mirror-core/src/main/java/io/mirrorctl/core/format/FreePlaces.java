@@ -49,6 +49,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     if (member.bblogSize() > 0 && log >= 0) {
       used.add(SectorRange.ofLength(log, member.bblogSize()));
     }
+    DamageArea.of(member, used).ifPresent(damage -> used.add(damage.range()));
     NoteArea.of(member, used).ifPresent(notes -> used.add(notes.range()));
     for (SectorRange taken : used) {
       free = without(free, taken);

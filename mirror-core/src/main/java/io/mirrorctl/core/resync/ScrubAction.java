@@ -3,6 +3,7 @@ package io.mirrorctl.core.resync;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ChecksumWork;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.DamageLog;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
@@ -12,11 +13,17 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** One check or repair of the whole array. */
 final class ScrubAction implements SyncThread.Action {
+  private static final long CHECKPOINT_NANOS = TimeUnit.SECONDS.toNanos(30);
+
   private final Scrubbing scrubbing;
+  private final DamageLog damage;
+  private final boolean isResumable;
   private final ChecksumWork checksums;
   private final Scrubbing.Correction correction;
   private final Pace pace;
@@ -27,9 +34,22 @@ final class ScrubAction implements SyncThread.Action {
   private final AtomicLong mismatchSectors = new AtomicLong();
   private long checksumErrorSectors;
   private long provenSectors;
+  private long lastCheckpoint;
+
+  /** The first difference that was left unrepaired. A resumed check has to report it again. */
+  private long firstDifference = Long.MAX_VALUE;
 
   ScrubAction(
-      MirrorArray array, Scrubbing.Correction correction, Pace pace, SyncThread thread, Env env) {
+      MirrorArray array,
+      Scrubbing.Correction correction,
+      OptionalLong resumeAt,
+      Pace pace,
+      SyncThread thread,
+      Env env) {
+    this.damage = array.damage();
+    this.isResumable = resumeAt.isPresent();
+    this.position = resumeAt.orElse(0);
+    this.lastCheckpoint = env.ticker().read();
     this.scrubbing = array.scrubbing();
     this.checksums = array.checksums().work();
     this.correction = correction;
@@ -57,9 +77,20 @@ final class ScrubAction implements SyncThread.Action {
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     Windows windows = thread.windows(permit, scrubbing::ahead);
     try {
-      return check(permit, windows);
+      Optional<ScrubReport> report = check(permit, windows);
+      checkpoint();
+      return report;
     } finally {
       windows.leave();
+    }
+  }
+
+  /** Records the position, which the damage log saves within seconds or when the array stops. */
+  private void checkpoint() {
+    lastCheckpoint = env.ticker().read();
+    if (isResumable) {
+      damage.checkPosition(
+          position < scrubbing.sizeSectors() ? Math.min(position, firstDifference) : 0);
     }
   }
 
@@ -71,6 +102,9 @@ final class ScrubAction implements SyncThread.Action {
           .forEach(mismatches -> mismatches.forEach(this::add));
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();
+      if (env.ticker().read() - lastCheckpoint >= CHECKPOINT_NANOS) {
+        checkpoint();
+      }
       SyncSpeed limits = thread.speed();
       long rest = pace.restAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
       if (!thread.rest(windows.rest(rest, position), limits, true, permit)) {
@@ -105,6 +139,11 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   private void add(Mismatch mismatch) {
+    boolean isRepaired =
+        correction instanceof Scrubbing.Correction.Mend && !mismatch.wrong().isEmpty();
+    if (!isRepaired && !mismatch.isUnresolved()) {
+      firstDifference = Math.min(firstDifference, position);
+    }
     long sectors = mismatch.range().length();
     mismatchSectors.addAndGet(mismatch.differs() ? sectors : 0);
     if (mismatch.isUnresolved()) {

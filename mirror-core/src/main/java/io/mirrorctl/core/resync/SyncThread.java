@@ -12,6 +12,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -141,9 +142,24 @@ public final class SyncThread implements AutoCloseable {
    *     then
    */
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
+    return request(correction, OptionalLong.empty());
+  }
+
+  /**
+   * Starts a {@link #scrub} that records its position on the members.
+   *
+   * @param sector 0, or the result of {@link Scrubbing#resumePosition}
+   */
+  public CompletableFuture<ScrubReport> scrubFrom(long sector, Scrubbing.Correction correction)
+      throws IOException {
+    return request(correction, OptionalLong.of(sector));
+  }
+
+  private CompletableFuture<ScrubReport> request(
+      Scrubbing.Correction correction, OptionalLong resumeAt) throws IOException {
     array.scrubbing().validate(correction);
     Pace pace = new Pace(env, array::clientRequests);
-    ScrubAction action = new ScrubAction(array, correction, pace, this, env);
+    ScrubAction action = new ScrubAction(array, correction, resumeAt, pace, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());
     lock.lock();
     try {

@@ -92,7 +92,7 @@ class ChecksumSchedulesTest {
             assertTrueOnDisks(disks);
             array.checksums().kept().orElseThrow().table().note(values);
           };
-      var account = new CountedWrite.Account(new AtomicLong(), () -> {}, _ -> {});
+      var account = new CountedWrite.Account(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
       CountedWrite write =
           CountedWrite.start(blocks(0, 1), lateNote, array.parts().bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
@@ -289,6 +289,7 @@ class ChecksumSchedulesTest {
   @Test
   void aDiskThatIsFilledFromAWrongHalfDoesNotMakeItRight() throws IOException {
     try (MirrorArray array = assemble(disks)) {
+      write(array, 0, 1); // A blank disk would be a correct copy of zeroes.
       array.members().fail("disk1");
       disks.getFirst().corrupt(DATA, content(9));
       array.members().add(ChecksumBench.disk(2), false);

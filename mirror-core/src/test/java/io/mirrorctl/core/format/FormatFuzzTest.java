@@ -99,6 +99,23 @@ class FormatFuzzTest {
     readChecksums(block.putInt(20, (int) crc.getValue()));
   }
 
+  /** The fields of a damage record, behind a valid header and with the right checksum. */
+  static void damageRecord(byte[] input) {
+    var array = new UUID(1, 2);
+    ByteBuffer block =
+        DamageArea.encode(array, DamageArea.Stored.NONE).order(ByteOrder.LITTLE_ENDIAN);
+    block.put(40, input, 0, Math.min(input.length, PAGE - 40));
+    int length =
+        64
+            + 16 * (block.getChar(56) + block.getChar(58) + block.getChar(60))
+            + 24 * block.getChar(62);
+    BlockHeader.seal(block, Math.min(PAGE, length));
+    DamageArea.decode(block, array)
+        .ifPresent(stored ->
+            assertThat(DamageArea.decode(DamageArea.encode(array, stored), array))
+                .contains(stored));
+  }
+
   /** It is asked for what it says of itself, so that any size and index get through. */
   private static void readChecksums(ByteBuffer block) {
     UUID array = MdUuid.at(block, 24);

@@ -47,8 +47,8 @@ final class PlantedBugs {
               "A7",
               "a dead node's bits are read from a member that is being filled",
               "core/array/SlotStorage",
-              "void load(int other, WriteIntentBitmap bitmap) throws IOException { for (Leg leg : members.readable()) {",
-              "void load(int other, WriteIntentBitmap bitmap) throws IOException { for (Leg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
+              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.readable()) {",
+              "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
           bug(
               "A8",
               "pages of slots other than 0 are not written",
@@ -119,8 +119,8 @@ final class PlantedBugs {
               "T8",
               "of several dirty slots only the first is read",
               "core/array/Assembly",
-              "loadSlot(candidate, slot, bitmap);",
-              "loadSlot(candidate, slot, bitmap); break;"),
+              "loadSlot(candidate, slot, bitmap, false);",
+              "loadSlot(candidate, slot, bitmap, false); break;"),
           bug(
               "T9",
               "who fills a member copies only what it wrote itself",

@@ -52,6 +52,8 @@ import java.util.Set;
   @JsonSubTypes.Type(value = NodeRequest.ChangeSectorSize.class, name = "change-sector-size"),
   @JsonSubTypes.Type(value = NodeRequest.ChangeChecksums.class, name = "change-checksums"),
   @JsonSubTypes.Type(value = NodeRequest.Scrub.class, name = "scrub"),
+  @JsonSubTypes.Type(value = NodeRequest.Check.class, name = "check"),
+  @JsonSubTypes.Type(value = NodeRequest.Damage.class, name = "damage"),
   @JsonSubTypes.Type(value = NodeRequest.Sync.class, name = "sync"),
   @JsonSubTypes.Type(value = NodeRequest.Wait.class, name = "wait"),
   @JsonSubTypes.Type(value = NodeRequest.Monitor.class, name = "monitor"),
@@ -309,6 +311,29 @@ public sealed interface NodeRequest<A> {
     /** A repair, or a check that only looks. */
     public Scrub(String array, boolean repair, Optional<String> from) {
       this(array, repair, from, false);
+    }
+  }
+
+  /**
+   * Checks an array like {@link Scrub}, but continues an interrupted check and reports recorded
+   * findings too.
+   *
+   * @param restart whether to start at the beginning in any case
+   */
+  record Check(String array, boolean mend, boolean restart) implements NodeRequest<CheckResult> {
+    public Check {
+      ArrayNames.check(array);
+    }
+  }
+
+  /**
+   * Queries the recorded findings of an array.
+   *
+   * @param acknowledge whether to clear the uncertain sectors and delete the saved copies first
+   */
+  record Damage(String array, boolean acknowledge) implements NodeRequest<DamageReport> {
+    public Damage {
+      ArrayNames.check(array);
     }
   }
 

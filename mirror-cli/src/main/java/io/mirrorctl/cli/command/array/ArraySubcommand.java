@@ -9,6 +9,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.List;
@@ -78,16 +79,39 @@ abstract class ArraySubcommand extends NodeSubcommand {
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
     ExitCode done = ArrayReport.outcome(console, after, deed);
     checkWhole(before, after);
+    if (after.checksums().isPresent() && !rebuilt(before, after).isEmpty()) {
+      checkUndamaged();
+    }
     return done;
+  }
+
+  private static List<ArrayDetail.Member> rebuilt(ArrayDetail before, ArrayDetail after) {
+    return after.members().stream()
+        .filter(member -> member.state().equals("in-sync"))
+        .filter(member ->
+            before.members().stream()
+                .noneMatch(
+                    was -> was.path().equals(member.path()) && was.state().equals("in-sync")))
+        .toList();
+  }
+
+  private void checkUndamaged() throws IOException, InterruptedException {
+    long damaged =
+        askIfKnown(new NodeRequest.Damage(array(), false))
+            .orElse(DamageReport.EMPTY)
+            .bytes(DamageReport.Kind.DAMAGED);
+    if (damaged > 0) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "the rebuild is complete, but %s did not match the checksums on any disk; mirrorctl check %s --mend repairs what it can and lists the remaining sectors"
+              .formatted(ByteSize.text(damaged), array()));
+    }
   }
 
   /** Fails if a disk was filled but for what no disk could read. */
   private static void checkWhole(ArrayDetail before, ArrayDetail after) throws CommandException {
-    for (ArrayDetail.Member member : after.members()) {
-      boolean wasInSync =
-          before.members().stream()
-              .anyMatch(was -> was.path().equals(member.path()) && was.state().equals("in-sync"));
-      if (!wasInSync && member.state().equals("in-sync") && member.badBytes() > 0) {
+    for (ArrayDetail.Member member : rebuilt(before, after)) {
+      if (member.badBytes() > 0) {
         throw new CommandException(
             ExitCode.FAILED,
             ("%s lacks %s that no disk could read; mirrorctl examine %s lists the sectors."

@@ -1,25 +1,53 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.command.base.NodeProgress;
+import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestOption;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.CheckResult;
+import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.EnumSet;
+import java.util.List;
 import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
+import picocli.CommandLine.Parameters;
 
 @Command(
     name = "check",
     description = {
       "Compare all members and list the differences.",
       "If the array has checksums, they identify the disk with the corrupt copy.",
-      "Interrupting the command cancels the check."
+      "Interrupting the command stops the check, and the next check continues from there."
     })
-public final class CheckCommand extends ArraySubcommand {
+public final class CheckCommand extends NodeSubcommand {
+  @Parameters(
+      index = "0",
+      arity = "0..1",
+      paramLabel = "NAME",
+      description = "The name of the array.")
+  private Optional<String> name;
+
+  @Option(
+      names = "--all",
+      description =
+          "Check all running, writable arrays of the node, one after another. A shared array is checked only on the node that holds its lowest active slot.")
+  private boolean all;
 
   @Option(
       names = "--mend",
@@ -29,20 +57,115 @@ public final class CheckCommand extends ArraySubcommand {
               + " without checksums.")
   private boolean mend;
 
+  @Option(
+      names = "--restart",
+      description = "Start at the beginning, even if the last check was interrupted.")
+  private boolean restart;
+
+  @Option(
+      names = "--list",
+      description = "Only list the recorded findings and counters, without reading the data.")
+  private boolean list;
+
+  @Option(
+      names = "--acknowledge",
+      description =
+          "Clear the list of uncertain sectors, delete the copies that this node saved of them, and list the remaining findings.")
+  private boolean acknowledge;
+
   @Mixin private TestOption test;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    return test.run(this::check, console);
+    if (all == name.isPresent()) {
+      throw usage("specify either the NAME of an array or --all");
+    }
+    if ((list || acknowledge) && (all || mend || restart)) {
+      throw usage("--list and --acknowledge cannot be combined with --all, --mend or --restart");
+    }
+    if (all) {
+      return test.run(this::checkAll, console);
+    }
+    String array = array(name.get());
+    return test.run(
+        _ -> list || acknowledge ? list(console, array) : check(console, array, console::print),
+        console);
   }
 
-  private ExitCode check(Console console) throws IOException, InterruptedException {
-    var request = new NodeRequest.Scrub(array(), false, Optional.empty(), mend);
-    try (var breakOff = new BreakOff(node(), array())) {
-      ScrubResult result = scrub(console, request);
-      console.print(ScrubReports.of(console, array(), result));
+  private ExitCode list(Console console, String array) throws IOException, InterruptedException {
+    DamageReport recorded = ask(console, new NodeRequest.Damage(array, acknowledge));
+    console.print(DamageReports.list(console, array, recorded));
+    return DamageReports.hasFaults(recorded) ? ExitCode.FAILED : ExitCode.DONE;
+  }
+
+  /** An array that cannot be checked does not keep the others from being checked. */
+  private ExitCode checkAll(Console console) throws IOException, InterruptedException {
+    Set<ExitCode> outcomes = EnumSet.of(ExitCode.DONE);
+    List<Report> reports = new ArrayList<>();
+    for (ArraySummary array : ask(console, new NodeRequest.Status(false))) {
+      try {
+        Optional<String> reason = reasonToSkip(console, array);
+        if (reason.isPresent()) {
+          console.note("%s is skipped because %s", array.name(), reason.get());
+        } else {
+          outcomes.add(
+              check(console, array.name(), console.isForPeople() ? console::print : reports::add));
+        }
+      } catch (CommandException e) {
+        console.note("cannot check %s: %s", array.name(), e.getMessage());
+        outcomes.add(e.code() == ExitCode.FAILED ? incomplete() : e.code());
+      }
+    }
+    if (!console.isForPeople()) {
+      console.print(reports);
+    }
+    return outcomes.contains(ExitCode.FAILED) ? ExitCode.FAILED : Collections.max(outcomes);
+  }
+
+  private Optional<String> reasonToSkip(Console console, ArraySummary array)
+      throws IOException, InterruptedException {
+    if (array.state().equals("waiting")) {
+      return Optional.of("it is not running");
+    }
+    ArrayDetail detail = ask(console, new NodeRequest.Detail(array.name()));
+    if (detail.readOnly()) {
+      return Optional.of("it is read-only");
+    }
+    // A node knows the dirty chunks of its own slot only.
+    return detail.slots().stream()
+        .filter(slot -> slot.state().equals("active"))
+        .min(Comparator.comparingInt(ArrayDetail.Slot::slot))
+        .filter(slot -> slot.dirtyChunks().isEmpty())
+        .map(slot -> "node %s checks it".formatted(slot.node()));
+  }
+
+  private ExitCode check(Console console, String array, Consumer<Report> output)
+      throws IOException, InterruptedException {
+    try (var breakOff = new BreakOff(node(), array)) {
+      CheckResult result = request(console, array);
+      output.accept(ScrubReports.of(console, array, result));
       return breakOff.ends(verdict(result));
     }
+  }
+
+  private CheckResult request(Console console, String array)
+      throws IOException, InterruptedException {
+    try {
+      return follow(console, new NodeRequest.Check(array, mend, restart));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      return new CheckResult(
+          scrub(console, new NodeRequest.Scrub(array, false, Optional.empty(), mend)),
+          0,
+          DamageReport.EMPTY);
+    }
+  }
+
+  private <T> T follow(Console console, NodeRequest<T> request)
+      throws IOException, InterruptedException {
+    return NodeProgress.follow(console.progress(Env.system()), node(), request);
   }
 
   /** The monthly check also runs between an upgrade and the restart of the node. */
@@ -54,7 +177,8 @@ public final class CheckCommand extends ArraySubcommand {
       if (!mend || e.code() != ExitCode.USAGE) {
         throw e;
       }
-      ScrubResult result = follow(console, new NodeRequest.Scrub(array(), false, Optional.empty()));
+      ScrubResult result =
+          follow(console, new NodeRequest.Scrub(request.array(), false, Optional.empty()));
       console.note(
           "the node runs an older release without checksums, so it has only compared the"
               + " disks; restart the node with this release");
@@ -62,10 +186,14 @@ public final class CheckCommand extends ArraySubcommand {
     }
   }
 
-  private ExitCode verdict(ScrubResult result) {
-    if (result.leavesFaults()) {
+  private ExitCode verdict(CheckResult result) {
+    if (result.found().leavesFaults() || DamageReports.hasFaults(result.recorded())) {
       return ExitCode.FAILED;
     }
-    return result.complete() ? ExitCode.DONE : test.isGiven() ? ExitCode.UNKNOWN : ExitCode.FAILED;
+    return result.found().complete() ? ExitCode.DONE : incomplete();
+  }
+
+  private ExitCode incomplete() {
+    return test.isGiven() ? ExitCode.UNKNOWN : ExitCode.FAILED;
   }
 }

@@ -6,19 +6,42 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.CheckResult;
+import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.stream.Stream;
 
 /** What a check or repair found, and what to do about it. */
 final class ScrubReports {
   private ScrubReports() {}
 
   static Report of(Console console, String array, ScrubResult result) {
-    return console.isForPeople() ? text(array, result) : data(array, result);
+    return console.isForPeople() ? text(array, result) : data(array, result, List.of());
   }
 
-  private static Report data(String array, ScrubResult result) {
+  static Report of(Console console, String array, CheckResult result) {
+    List<DamageReport.Entry> recorded = DamageReports.notFoundBy(result);
+    Report.Builder report = Report.builder();
+    if (!console.isForPeople()) {
+      return report
+          .addAll(data(array, result.found(), recorded))
+          .data("resumedAtBytes", result.resumedAtBytes())
+          .addAll(DamageReports.totals(result.recorded()))
+          .build();
+    }
+    report.addAll(text(array, result.found()));
+    if (result.resumedAtBytes() > 0) {
+      report.line(
+          "this run continued an interrupted check at %s; to check everything again: mirrorctl check %s --restart"
+              .formatted(ByteSize.text(result.resumedAtBytes()), array));
+    }
+    DamageReports.lines(array, result.recorded(), recorded).forEach(report::line);
+    return report.build();
+  }
+
+  private static Report data(String array, ScrubResult result, List<DamageReport.Entry> recorded) {
     return Report.builder()
         .data("array", array)
         .data("action", result.action())
@@ -27,7 +50,12 @@ final class ScrubReports {
         .data("mismatchBytes", result.mismatchBytes())
         .data("mendedBytes", result.mendedBytes())
         .data("checksumErrorBytes", result.checksumErrorBytes())
-        .items("mismatches", result.mismatches().stream().map(ScrubReports::data).toList())
+        .items(
+            "mismatches",
+            Stream.concat(
+                    result.mismatches().stream().map(ScrubReports::data),
+                    recorded.stream().map(DamageReports::data))
+                .toList())
         .build();
   }
 

@@ -59,6 +59,7 @@ public final class NodeService {
   private final Supplier<List<Endpoint>> nbd;
   private final DiskCommands disks;
   private final Waits waits;
+  private final DamageCommands damage;
   private final Monitoring monitoring;
   private final PresentConfig config;
   private final RememberedArrays remembered;
@@ -93,6 +94,7 @@ public final class NodeService {
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
     this.waits = new Waits(arrays, slots, events, env);
     this.monitoring = new Monitoring(arrays, health, events);
+    this.damage = new DamageCommands(config, arrays, waits);
     this.config = new PresentConfig(config, arrays, scans, iscsi, nbd);
   }
 
@@ -148,6 +150,8 @@ public final class NodeService {
       case NodeRequest.ChangeSectorSize r -> detail(disks.changeSectorSize(r));
       case NodeRequest.ChangeChecksums r -> changed(disks.changeChecksums(r));
       case NodeRequest.Scrub r -> waits.scrub(r, listener);
+      case NodeRequest.Check r -> damage.check(r, listener);
+      case NodeRequest.Damage r -> damage.damage(r);
       case NodeRequest.Sync r -> sync(r);
       case NodeRequest.Wait r -> detail(waits.await(r, listener));
       case NodeRequest.Monitor r -> monitoring.report(r.states(), listener);

@@ -8,7 +8,6 @@ import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.ScrubReport;
-import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -38,14 +37,22 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
   ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
-    SyncThread sync = array.sync();
     Scrubbing.Correction correction = correction(request);
-    CompletableFuture<ScrubReport> result = sync.scrub(correction);
+    return follow(array, array.sync().scrub(correction), correction, listener);
+  }
+
+  /** Waits for a check or repair, and cancels it if the client disconnects. */
+  ScrubResult follow(
+      NodeArray array,
+      CompletableFuture<ScrubReport> result,
+      Scrubbing.Correction correction,
+      ControlServer.Listener listener)
+      throws IOException, InterruptedException {
     try {
       return result(awaitReport(array, result, listener), correction);
     } finally {
       if (!result.isDone()) {
-        sync.cancelScrub();
+        array.sync().cancelScrub();
       }
     }
   }

@@ -27,6 +27,7 @@ import io.mirrorctl.node.daemon.arrays.LastingDevice;
 import io.mirrorctl.node.daemon.arrays.NextStart;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.ReturningDisks;
+import io.mirrorctl.node.daemon.arrays.SavedCopies;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.commands.NodeService;
@@ -122,6 +123,7 @@ public final class Node implements Closeable {
             env);
     var next = new NextStart(startup, last, events, env);
     this.arrays = new NodeArrays(exports, starter, catalog, next, events, env);
+    arrays.beforeUse(array -> SavedCopies.attach(config, array));
     arrays.beforeUse(new ReturningDisks(config, arrays, disks, search, env)::watch);
     var looker =
         new ScanDecision.Looker(membership.map(ClusterMembership::cluster), HostName.ours());

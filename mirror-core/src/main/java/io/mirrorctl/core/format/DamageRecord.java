@@ -1,0 +1,96 @@
+package io.mirrorctl.core.format;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.math.LongMath;
+import io.mirrorctl.core.block.SectorRange;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.stream.IntStream;
+
+/**
+ * The persistent findings of checks, reads and recoveries. All positions are sectors of the array.
+ *
+ * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the closest ranges are
+ * merged, so a list may include intact sectors but never omits an affected one.
+ *
+ * @param damaged sectors in which no member matched the checksum
+ * @param differing sectors in which the members differ and have not been repaired
+ * @param uncertain sectors in which a recovery chose between different copies without proof
+ * @param wrongBlocks the number of corrupt blocks that each member has returned, by device UUID
+ * @param checkPosition the sector at which an interrupted check resumes, or 0
+ */
+public record DamageRecord(
+    BadBlockLog damaged,
+    BadBlockLog differing,
+    BadBlockLog uncertain,
+    ImmutableMap<UUID, Long> wrongBlocks,
+    long checkPosition) {
+  /** The maximum number of ranges in each list. */
+  public static final int MAX_RANGES = 1024;
+
+  /** The maximum number of counters. Those that were updated least recently are dropped. */
+  public static final int MAX_COUNTERS = 128;
+
+  /** The record of an array without findings. */
+  public static final DamageRecord EMPTY =
+      new DamageRecord(
+          BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.EMPTY, ImmutableMap.of(), 0);
+
+  public DamageRecord {
+    damaged = bounded(damaged);
+    differing = bounded(differing);
+    uncertain = bounded(uncertain);
+    wrongBlocks =
+        wrongBlocks.entrySet().stream()
+            .skip(Math.max(0, wrongBlocks.size() - MAX_COUNTERS))
+            .collect(toImmutableMap(Map.Entry::getKey, Map.Entry::getValue));
+  }
+
+  private static BadBlockLog bounded(BadBlockLog sectors) {
+    List<SectorRange> ranges = sectors.ranges();
+    if (ranges.size() <= MAX_RANGES) {
+      return sectors;
+    }
+    List<SectorRange> smallestGaps =
+        IntStream.range(1, ranges.size())
+            .mapToObj(i -> new SectorRange(ranges.get(i - 1).end(), ranges.get(i).start()))
+            .sorted(Comparator.comparingLong(SectorRange::length))
+            .limit(ranges.size() - MAX_RANGES)
+            .toList();
+    return sectors.with(BadBlockLog.of(smallestGaps));
+  }
+
+  /** Returns this record with other lists of sectors. */
+  public DamageRecord withSectors(
+      BadBlockLog damaged, BadBlockLog differing, BadBlockLog uncertain) {
+    return new DamageRecord(damaged, differing, uncertain, wrongBlocks, checkPosition);
+  }
+
+  /** Returns this record with a range removed from all lists. */
+  public DamageRecord without(SectorRange range) {
+    return withSectors(damaged.without(range), differing.without(range), uncertain.without(range));
+  }
+
+  /** Returns this record with a member's counter increased. */
+  public DamageRecord plusWrongBlocks(UUID member, long blocks) {
+    Map<UUID, Long> counters = new LinkedHashMap<>(wrongBlocks);
+    counters.remove(member);
+    counters.put(member, LongMath.saturatedAdd(wrongBlocks.getOrDefault(member, 0L), blocks));
+    return new DamageRecord(
+        damaged, differing, uncertain, ImmutableMap.copyOf(counters), checkPosition);
+  }
+
+  public DamageRecord withCheckPosition(long sector) {
+    return new DamageRecord(damaged, differing, uncertain, wrongBlocks, sector);
+  }
+
+  /** Returns the three lists in the order in which they are stored. */
+  public List<BadBlockLog> lists() {
+    return List.of(damaged, differing, uncertain);
+  }
+}

@@ -1,0 +1,94 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DamageRecord;
+import io.mirrorctl.node.daemon.CheckResult;
+import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.DamageReport.Kind;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.SavedCopies;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Comparator;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.stream.Stream;
+
+/**
+ * Serves the requests that use an array's damage log.
+ *
+ * <p>Threading: any thread.
+ */
+record DamageCommands(NodeConfig config, NodeArrays arrays, Waits waits) {
+  CheckResult check(NodeRequest.Check request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    NodeArray array = arrays.find(request.array());
+    long position = array.mirror().scrubbing().resumePosition();
+    long from = request.restart() ? 0 : position;
+    Scrubbing.Correction correction =
+        request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
+    ScrubResult found =
+        waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
+    if (found.complete()) { // Otherwise the array may be stopping, which saves the log too.
+      array.mirror().damage().save();
+    }
+    return new CheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));
+  }
+
+  DamageReport damage(NodeRequest.Damage request) throws IOException {
+    NodeArray array = arrays.find(request.array());
+    if (request.acknowledge()) {
+      acknowledge(array);
+    } else {
+      array.mirror().damage().refresh();
+    }
+    return report(array);
+  }
+
+  private void acknowledge(NodeArray array) throws IOException {
+    if (array.mirror().isReadOnly()) {
+      throw ArrayException.failed(
+          array.name() + " was assembled read-only; stop it and assemble it without --readonly");
+    }
+    array.mirror().damage().acknowledge();
+    Optional<Path> directory = SavedCopies.directory(config, array);
+    if (directory.isPresent()) {
+      SavedCopies.delete(directory.get());
+    }
+  }
+
+  private DamageReport report(NodeArray array) {
+    DamageRecord findings = array.mirror().damage().findings();
+    Map<String, Long> wrongBlocks = new TreeMap<>();
+    for (ArrayStatus.MemberStatus member : array.status().members()) {
+      wrongBlocks.put(member.disk(), findings.wrongBlocks().getOrDefault(member.deviceUuid(), 0L));
+    }
+    return new DamageReport(
+        Stream.of(
+                entries(Kind.DAMAGED, findings.damaged()),
+                entries(Kind.DIFFERING, findings.differing()),
+                entries(Kind.UNCERTAIN, findings.uncertain()))
+            .flatMap(entries -> entries)
+            .sorted(Comparator.comparingLong(DamageReport.Entry::firstSector))
+            .toList(),
+        wrongBlocks,
+        findings.checkPosition() * SectorRange.SECTOR_BYTES,
+        SavedCopies.directory(config, array).filter(Files::isDirectory).map(Path::toString));
+  }
+
+  private static Stream<DamageReport.Entry> entries(Kind kind, BadBlockLog sectors) {
+    return sectors.ranges().stream()
+        .map(range -> new DamageReport.Entry(kind, range.start(), range.end() - 1));
+  }
+}
