@@ -72,8 +72,8 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
                 "core/array/ClientGuard",
-                "kept.get().verifier().mend(block);",
-                ""),
+                "if (kept.isPresent()) {",
+                "if (false) {"),
             SIMULATION,
             "I15"),
         new Sought(
