@@ -200,6 +200,22 @@ class RecoverySourceTest {
   }
 
   @Test
+  void aGrowWithinTheLastChunkRepairsItsOldPartAndEqualizesTheNewPart() throws IOException {
+    bench.array.members().growSize(blocks(0, 14).end(), false, false);
+    bench.settle();
+    write(bench.array, 12, 1);
+    bench.settle();
+    bench.corrupt(0, 12, 9);
+    bench.array.members().growSize(blocks(0, 16).end(), false, false);
+    bench.corrupt(0, 15, 7);
+    bench.settle();
+
+    bench.assertEverywhere(12, 1);
+    bench.assertEverywhere(15, 7);
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamageSummary(0, 0, 0));
+  }
+
+  @Test
   void aRepairAcceptsTheDamage() throws IOException {
     bench.corrupt(0, 1, 8);
     bench.corrupt(1, 1, 9);
