@@ -115,20 +115,22 @@ class PlantedChecksumBugsTest {
             "Mismatch"),
         new Sought(
             bug(
-                "C12",
-                "a mismatch is judged without the range",
-                "array/ChecksumRequests",
-                "rangeHeld ? null : parts.ranges().acquire(blocks)",
-                "offset >= 0 ? null : parts.ranges().acquire(blocks)"),
+                    "C12",
+                    "a mismatch is judged without the range",
+                    "array/ChecksumRequests",
+                    "rangeHeld ? null : parts.ranges().acquire(blocks)",
+                    "offset >= 0 ? null : parts.ranges().acquire(blocks)")
+                .with("core/array/ClientGuard", "!ranges.isFree(range)", "false"),
             "ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
             ACCUSED),
         new Sought(
             bug(
-                "C13",
-                "a disk filled from a wrong half makes that right",
-                "checksum/ChecksumTable",
-                "before.get(block) == NONE &&",
-                ""),
+                    "C13",
+                    "a disk filled from a wrong half makes that right",
+                    "checksum/ChecksumTable",
+                    "before.get(block) == NONE &&",
+                    "")
+                .with("core/array/Scrubbing", ".forEach(common::drop)", ""),
             "ChecksumSchedulesTest#aDiskThatIsFilledFromAWrongHalfDoesNotMakeItRight",
             "size"),
         new Sought(
