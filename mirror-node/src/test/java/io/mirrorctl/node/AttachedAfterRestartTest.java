@@ -81,6 +81,7 @@ class AttachedAfterRestartTest {
     try (MirrorNode node = start(disks)) {
       Endpoint nbd = node.serveNbd("127.0.0.1:0");
       attach(nbd, H1, false).close();
+      Files.delete(obstacle);
       Files.createDirectory(obstacle);
       attach(nbd, H1, true).detach();
       assertThatThrownBy(() -> attach(nbd, H2, false))

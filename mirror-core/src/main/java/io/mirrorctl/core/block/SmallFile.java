@@ -85,7 +85,7 @@ public final class SmallFile {
     }
   }
 
-  private static void flushDirectory(Path of) throws IOException {
+  static void flushDirectory(Path of) throws IOException {
     try (FileChannel directory =
         FileChannel.open(of.toAbsolutePath().getParent(), StandardOpenOption.READ)) {
       directory.force(true);

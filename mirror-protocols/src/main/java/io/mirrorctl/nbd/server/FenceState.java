@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.mirrorctl.core.block.PreallocatedFile;
 import io.mirrorctl.core.block.SmallFile;
 import io.mirrorctl.nbd.NodeIdentity;
 import java.io.IOException;
@@ -26,9 +27,11 @@ final class FenceState {
   private static final String LINE = "fenced";
 
   private final Path file;
+  private final PreallocatedFile storage;
 
   FenceState(Path file) {
     this.file = file;
+    this.storage = new PreallocatedFile(file);
   }
 
   /** A node of a cluster, in all its lives. */
@@ -98,12 +101,17 @@ final class FenceState {
             + " the disk open, because a fenced node could otherwise corrupt the disk");
   }
 
+  /** Reserves space, so that nodes can still be fenced when the file system is full. */
+  void reserve() {
+    storage.reserve();
+  }
+
   /** Keeps these; durable when it returns. */
   void write(Map<Node, Long> fenced) throws IOException {
     var text = new StringBuilder(HEADER).append('\n');
     new TreeMap<>(fenced)
         .forEach((node, incarnation) ->
             text.append("%s %s %d %d\n".formatted(LINE, node.cluster, node.number, incarnation)));
-    SmallFile.replace(file, text.toString().getBytes(UTF_8));
+    storage.replace(text.toString().getBytes(UTF_8));
   }
 }

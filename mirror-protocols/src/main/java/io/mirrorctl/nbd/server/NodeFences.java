@@ -99,7 +99,9 @@ public final class NodeFences {
       Path file, UUID storage, boolean anonymousWriters, Ticker ticker, Duration limit)
       throws IOException {
     var state = new FenceState(file);
-    return new NodeFences(state, state.read(), storage, anonymousWriters, ticker, limit);
+    SortedMap<Node, Long> fenced = state.read();
+    state.reserve();
+    return new NodeFences(state, fenced, storage, anonymousWriters, ticker, limit);
   }
 
   /** Shows clients whether what they wrote is still there: see {@link #load}. */

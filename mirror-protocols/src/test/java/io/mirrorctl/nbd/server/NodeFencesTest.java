@@ -221,6 +221,7 @@ class NodeFencesTest {
   void aFenceThatCannotBeKeptIsNoFenceYetButTheVictimIsRefused() throws Exception {
     try (RawClient victim = server.using(node(2, 7));
         RawClient survivor = server.identified(node(1, 6))) {
+      Files.delete(directory.resolve("fences.new"));
       Files.createDirectories(directory.resolve("fences.new").resolve("in the way"));
       OptionReply answer = fence(survivor, node(2, 7));
       assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_PLATFORM);

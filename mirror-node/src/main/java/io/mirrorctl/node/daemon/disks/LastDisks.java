@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.block.PreallocatedFile;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.node.daemon.ControlJson;
@@ -182,7 +182,7 @@ public final class LastDisks {
                 .toList());
     try {
       Files.createDirectories(to.getParent());
-      SmallFile.replace(to, ControlJson.MAPPER.writeValueAsBytes(content));
+      new PreallocatedFile(to).replace(ControlJson.MAPPER.writeValueAsBytes(content));
       return true;
     } catch (IOException e) {
       LOG.log(

@@ -1,0 +1,105 @@
+package io.mirrorctl.core.block;
+
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
+
+/**
+ * A small file that can be replaced atomically while its file system is full.
+ *
+ * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
+ * version becomes the next spare. No block is freed and allocated again, so a process that keeps
+ * filling the file system cannot take the space. A copy-on-write file system offers no such
+ * guarantee; there, the spare only serves as space to free.
+ *
+ * <p>Threading: one thread at a time.
+ */
+public final class PreallocatedFile {
+  private static final System.Logger LOG = System.getLogger(PreallocatedFile.class.getName());
+  private static final int SPARE_BYTES = 16 << 10;
+
+  private final Path file;
+  private final Path spare;
+  private final Path previous;
+
+  public PreallocatedFile(Path file) {
+    this.file = file;
+    this.spare = file.resolveSibling(file.getFileName() + ".new");
+    this.previous = file.resolveSibling(file.getFileName() + ".replaced");
+  }
+
+  /** Allocates space for the next version, and logs a warning if that fails. */
+  public void reserve() {
+    try (FileChannel out = openSpare()) {
+      long size = out.size();
+      write(out.position(size), new byte[(int) Math.max(0, SPARE_BYTES - size)]);
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "cannot reserve space for updates of {0}: {1}; make sure that its file system is writable and has free space",
+          file,
+          e.getMessage());
+    }
+  }
+
+  /** Replaces the content, with the guarantees of {@link SmallFile#replace}. */
+  public void replace(byte[] content) throws IOException {
+    if (overwriteSpare(content)) {
+      boolean kept = keepPrevious();
+      Files.move(spare, file, StandardCopyOption.ATOMIC_MOVE);
+      // The previous version must not be overwritten while a crash could bring it back.
+      SmallFile.flushDirectory(file);
+      if (kept) {
+        Files.move(previous, spare, StandardCopyOption.ATOMIC_MOVE);
+      }
+    } else {
+      SmallFile.replace(file, content);
+    }
+    reserve();
+  }
+
+  private boolean overwriteSpare(byte[] content) {
+    try (FileChannel out = openSpare()) {
+      write(out, content);
+      out.truncate(content.length).force(true);
+      return true;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot overwrite {0} in place: {1}", spare, e);
+      return false;
+    }
+  }
+
+  /** Returns false if there is no previous version, or if it cannot be reused. */
+  private boolean keepPrevious() {
+    try {
+      Files.deleteIfExists(previous);
+      if (!Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)
+          || !Files.isWritable(file)
+          || (int) Files.getAttribute(file, "unix:nlink") > 1) {
+        return false; // Another name, such as that of a backup, must keep its content.
+      }
+      Files.createLink(previous, file);
+      return true;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot reuse the space of {0}: {1}", file, e);
+      return false;
+    }
+  }
+
+  private FileChannel openSpare() throws IOException {
+    return FileChannel.open(spare, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+  }
+
+  private static void write(FileChannel out, byte[] content) throws IOException {
+    ByteBuffer bytes = ByteBuffer.wrap(content);
+    while (bytes.hasRemaining()) {
+      int _ = out.write(bytes);
+    }
+  }
+}
