@@ -240,7 +240,7 @@ final class Deaths {
   /** Until nobody's clock can show the lease as valid and its last I/O has ended. */
   private Duration leaseLeft(ViewMember member) {
     Duration wait = member.leaseLength().plus(ioMargin);
-    return wait.plus(wait.dividedBy(DRIFT)).minus(peers.sinceRenewal(member.id()));
+    return wait.plus(wait.dividedBy(DRIFT)).minus(peers.leaseAge(member.id()));
   }
 
   /** Until this node's agent is asked about a member whose lease is over. */

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import com.google.common.base.Ticker;
+import com.google.common.collect.Comparators;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.Entry;
@@ -49,6 +50,7 @@ final class Peers {
   private final OwnLoop loop;
   private final Ticker ticker;
   private final Runnable changed;
+  private final LeaseVersions versions;
   private final Map<Incarnation, Track> tracks = new HashMap<>();
 
   /**
@@ -59,6 +61,7 @@ final class Peers {
     this.loop = loop;
     this.ticker = ticker;
     this.changed = changed;
+    this.versions = new LeaseVersions(store, loop, ticker, changed);
   }
 
   /** Looks after the members of this view from now on. */
@@ -76,11 +79,13 @@ final class Peers {
         look(id);
       }
     }
+    versions.retain(tracks.keySet());
   }
 
   /** Everything that happened while the connection was lost has been missed. */
   void reconnected(View view) {
     tracks.clear();
+    versions.reconnected();
     follow(view);
   }
 
@@ -101,6 +106,7 @@ final class Peers {
           track.missedNanos = Optional.of(now);
         }
         track.seenNanos = now;
+        versions.renewed(id);
         if (track.renewals++ == 0) {
           changed.run();
         }
@@ -139,6 +145,9 @@ final class Peers {
   }
 
   private void look(Incarnation id) {
+    if (!track(id).looked) {
+      versions.read(id);
+    }
     track(id).looked = true;
     loop.when(
         store.read(MembershipZnodes.node(id)),
@@ -249,6 +258,11 @@ final class Peers {
   boolean hasRenewed(Incarnation id) {
     Track track = tracks.get(id);
     return track != null && track.renewals > 0;
+  }
+
+  /** Returns the minimum age of the member's lease, which can span a reconnection of this node. */
+  Duration leaseAge(Incarnation id) {
+    return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));
   }
 
   /** Since its last renewal was seen, or one could have been missed. */

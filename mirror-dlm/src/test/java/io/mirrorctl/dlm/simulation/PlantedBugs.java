@@ -131,7 +131,7 @@ final class PlantedBugs {
               "R1",
               "a death counts before the lease is over",
               "dlm/member/Deaths",
-              "return wait.plus(wait.dividedBy(DRIFT)).minus(peers.sinceRenewal(member.id()));",
+              "return wait.plus(wait.dividedBy(DRIFT)).minus(peers.leaseAge(member.id()));",
               "return Duration.ZERO;"),
           bug(
               "R2",

@@ -1,0 +1,74 @@
+package io.mirrorctl.dlm.member;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.dlm.simulation.MemoryServers;
+import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Store;
+import java.time.Duration;
+import java.util.List;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+/** A survivor reconnects to ZooKeeper, and works out how old a dead node's lease is. */
+class LeaseVersionsTest {
+  private static final Incarnation PEER = new Incarnation(2, 7);
+  private static final String LEASE = MembershipZnodes.lease(PEER);
+  private static final Duration STEP = Duration.ofSeconds(1);
+  private static final Duration OUTAGE = Duration.ofSeconds(5);
+
+  private final Simulation simulation = new Simulation(1);
+  private final SimulatedNode node = simulation.node("survivor");
+  private final Store store =
+      new MemoryServers(simulation).patient().connect(node, Duration.ofMinutes(1));
+  private final LeaseVersions versions =
+      new LeaseVersions(store, new OwnLoop(node.loop(), _ -> {}), node.env().ticker(), () -> {});
+
+  @BeforeEach
+  void observeOneRenewal() {
+    for (int end = LEASE.indexOf('/', 1); end > 0; end = LEASE.indexOf('/', end + 1)) {
+      commit(new Op.Create(LEASE.substring(0, end), Bytes.EMPTY, Op.Life.PERSISTENT));
+    }
+    commit(new Op.Create(LEASE, Bytes.EMPTY, Op.Life.EPHEMERAL));
+    versions.read(PEER);
+    commit(new Op.Put(LEASE, Bytes.EMPTY, 0));
+    versions.renewed(PEER);
+    simulation.run(OUTAGE);
+  }
+
+  private void commit(Op op) {
+    var result = store.commit(List.of(op));
+    simulation.run(STEP);
+    assertThat(result.resultNow()).isInstanceOf(CommitResult.Committed.class);
+  }
+
+  private Duration ageAfterReconnecting() {
+    versions.reconnected();
+    versions.read(PEER);
+    simulation.run(STEP);
+    return versions.unchangedFor(PEER);
+  }
+
+  @Test
+  void anUnchangedLeaseKeepsItsAge() {
+    assertThat(ageAfterReconnecting()).isEqualTo(OUTAGE.plus(STEP));
+  }
+
+  @Test
+  void aMissedRenewalRestartsTheWait() {
+    commit(new Op.Put(LEASE, Bytes.EMPTY, 1));
+
+    assertThat(ageAfterReconnecting()).as("lease age").isLessThanOrEqualTo(STEP);
+  }
+
+  @Test
+  void aDeletedEntryProvesNothing() {
+    commit(new Op.Delete(LEASE, 1));
+
+    assertThat(ageAfterReconnecting()).as("lease age").isZero();
+  }
+}
