@@ -31,6 +31,7 @@ class ContainersIT {
   private static final long FIO_START = 3L * BLOCKS * BlockLedger.BLOCK;
   private static final Path EXAMPLE = Path.of("../packaging/container/compose.yaml");
   private static final Path SERVERS = Path.of("src/test/resources/container/disks.yaml");
+  private static final Path HOSTS = Path.of("src/test/resources/container/hosts.yaml");
   private static final Duration LONG = Duration.ofSeconds(Long.getLong("containers.seconds", 600));
 
   /** fio's words for data that are not what it wrote; all else is a node that failed. */
@@ -62,6 +63,26 @@ class ContainersIT {
   void nodesSurviveTheLossOfTheirWaysToDiskServersForLong()
       throws IOException, InterruptedException {
     run(SERVERS, ContainerTrouble.ON_SERVERS, LONG);
+  }
+
+  /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
+  @Test
+  void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
+      throws IOException, InterruptedException {
+    Compose compose = Compose.read(HOSTS, ContainerImages.built());
+    Path disks = ContainerNodes.shared(directory.resolve("disks"));
+    createArray(disks);
+    try (ContainerNodes nodes = ContainerNodes.start(directory, compose, Duration.ofSeconds(20))) {
+      try {
+        nodes.awaitAll();
+        new RollingReboot(nodes).run();
+        endCleanly(nodes);
+      } catch (AssertionError | RuntimeException | IOException e) {
+        System.out.println(nodes.logs());
+        throw e;
+      }
+    }
+    MemberFiles.assertEqualAndClean(List.of(disks.resolve("a"), disks.resolve("b")));
   }
 
   /** Each blow once, and then by chance until the time is over. */

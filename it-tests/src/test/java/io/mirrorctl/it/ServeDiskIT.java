@@ -21,6 +21,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -285,6 +286,67 @@ class ServeDiskIT {
     for (DiskProcess disk : disks) {
       assertThat(disk.fenced(2))
           .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void theServerOfTheLastCopyExitsOnlyAfterTheRebuild() throws Exception {
+    serveDisks();
+    NodeProcess node = node("n1");
+    try (NumberedWriter writer = NumberedWriter.start(connect(node), 0)) {
+      soon("it writes", () -> writer.count() > ENOUGH);
+      assertThat(disks.getFirst().terminate()).isZero();
+      soon("the disk is released", () -> states(node).contains("faulty"));
+      mirrorctl("sync", "m", "--pause", "--socket", node.ready().socket());
+      disks.getFirst().restart();
+      soon("the disk returns", () -> states(node).contains("recovering"));
+
+      var exit = CompletableFuture.supplyAsync(disks.getLast()::terminate, Env.system().io());
+      soon("the server waits", () -> disks.getLast().log().contains("last current copy"));
+      assertThat(exit).isNotDone();
+      mirrorctl("sync", "m", "--resume", "--socket", node.ready().socket());
+      assertThat(exit.join()).isZero();
+
+      soon("the other disk is released", () -> states(node).contains("faulty"));
+      assertThat(writer.stop()).isEmpty();
+      try (NbdDevice reader = connect(node)) {
+        writer.check(reader);
+      }
+    }
+  }
+
+  /** Nothing would re-add the disk in such a cluster, so a quick restart must not fail it. */
+  @Tag("slow")
+  @Test
+  void restartsBesideAnEarlierReleaseFailNoDisk() throws Exception {
+    ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.THIRD);
+    List<Path> files =
+        MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
+    disks.add(DiskProcess.start(files.getFirst()));
+    disks.add(DiskProcess.startBy(released.command(), files.getLast()));
+    NodeProcess node = node("n1");
+    List<String> command =
+        released.command(
+            "node",
+            "--cluster=c",
+            "--name=old",
+            "--zookeeper=" + node.ready().fields().get("zookeeper"),
+            "--socket=" + directory.resolve("old.sock"),
+            "--assemble=m=%s,%s".formatted(disks.getFirst().url(), disks.getLast().url()));
+    try (var _ = NodeProcess.ofCommand(directory.resolve("old.log"), command);
+        NumberedWriter writer = NumberedWriter.start(connect(node), 0)) {
+      soon("it writes", () -> writer.count() > ENOUGH);
+      for (int i = 0; i < disks.size(); i++) {
+        assertThat(disks.get(i).terminate()).isZero();
+        // The servers swap releases, so each reads the state file of the other release.
+        disks.set(
+            i, DiskProcess.startBy(i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
+        long before = writer.count();
+        soon("it writes again", () -> writer.count() > before + ENOUGH);
+        assertThat(states(node)).containsOnly("in-sync");
+      }
+      assertThat(writer.stop()).isEmpty();
     }
   }
 }

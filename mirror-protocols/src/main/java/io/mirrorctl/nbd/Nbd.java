@@ -142,6 +142,14 @@ public final class Nbd {
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
   /**
+   * A private option that polls a disk server for a planned shutdown. The data is the client's vote
+   * in 32 bits, as defined by {@link ShutdownVotes}. The server replies with {@link
+   * #REP_ERR_SHUTDOWN} as soon as it wants to exit, and otherwise with an acknowledgement after two
+   * seconds.
+   */
+  public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
+
+  /**
    * A private option with the same data as {@link #OPT_CHECK_PATH}. A disk server sends {@link
    * #REP_HOST_REPORT} and an acknowledgement.
    */

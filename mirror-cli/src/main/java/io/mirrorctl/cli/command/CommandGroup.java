@@ -15,6 +15,7 @@ import io.mirrorctl.cli.command.array.RepairCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
 import io.mirrorctl.cli.command.cluster.ClusterCommands;
 import io.mirrorctl.cli.command.cluster.NodesCommand;
+import io.mirrorctl.cli.command.cluster.OkToStopCommand;
 import io.mirrorctl.cli.command.disk.CompareCommand;
 import io.mirrorctl.cli.command.disk.ExamineBitmapCommand;
 import io.mirrorctl.cli.command.disk.ExamineCommand;
@@ -80,6 +81,7 @@ enum CommandGroup {
       "Cluster",
       NodesCommand.class,
       NodesCommand.Members.class,
+      OkToStopCommand.class,
       ClusterCommands.Eject.class,
       ClusterCommands.Leave.class,
       ClusterCommands.Regroup.class,

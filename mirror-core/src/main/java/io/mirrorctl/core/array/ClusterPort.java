@@ -5,12 +5,14 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.util.BitSet;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -64,6 +66,17 @@ public interface ClusterPort {
    * while that lasts. Returns at once.
    */
   default void serverUnreachable() {}
+
+  /** Returns how long requests wait for a disk server before {@link #confirmUnreachable}. */
+  default Duration unreachableDiskTimeout() {
+    return Timeouts.SLOW_DISK;
+  }
+
+  /**
+   * Runs an action on an I/O thread if the member should be treated as unreachable for all nodes.
+   * The call does not block, and is repeated for as long as requests wait.
+   */
+  default void confirmUnreachable(int number, Runnable confirmed) {}
 
   /**
    * Makes a change of the set of members on every node (docs/protocols/array.md, A change of

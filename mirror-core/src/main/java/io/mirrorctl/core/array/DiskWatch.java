@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -11,6 +12,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+import java.util.function.Function;
 
 /**
  * Looks after the disks of an array while something is out at them, and has those failed that do
@@ -41,7 +44,8 @@ final class DiskWatch {
   private final CopyOnWriteArrayList<MemberDevice> busy = new CopyOnWriteArrayList<>();
   private final AtomicBoolean stepping = new AtomicBoolean();
   private volatile Judge judge = MemberDevice::giveUp; // until there is an array that needs it
-  private volatile Runnable whenUnreachable = () -> {};
+  private volatile Consumer<MemberDevice> whenUnreachable = _ -> {};
+  private volatile Function<MemberDevice, Vote> whenStopping = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
   /** How many wait for the array that must not wait for long. */
@@ -93,8 +97,22 @@ final class DiskWatch {
    * The listener is called at each step while requests have waited for seconds for a disk server
    * without a connection. It must not wait.
    */
-  void whenUnreachable(Runnable listener) {
+  void whenUnreachable(Consumer<MemberDevice> listener) {
     whenUnreachable = listener;
+  }
+
+  /**
+   * Sets the function that responds to a disk server's shutdown announcement. It must not block.
+   */
+  void whenStopping(Function<MemberDevice, Vote> voter) {
+    whenStopping = voter;
+  }
+
+  /**
+   * Returns the array's vote. An array that is being closed needs its disks for its last writes.
+   */
+  Vote shutdownAnnounced(MemberDevice device) {
+    return closing ? Vote.IN_USE : whenStopping.apply(device);
   }
 
   /** The array is being closed, and the closing thread waits. */
@@ -146,7 +164,7 @@ final class DiskWatch {
     for (MemberDevice device : busy) {
       device.pass(passed);
       if (!closing && device.isUnreachableFor(Timeouts.RECONNECT.toNanos())) {
-        whenUnreachable.run();
+        whenUnreachable.accept(device);
       }
       Optional<String> cause = device.overdue(limit());
       if (cause.isPresent()) {

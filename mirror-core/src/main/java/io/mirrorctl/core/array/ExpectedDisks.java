@@ -80,6 +80,9 @@ final class ExpectedDisks {
       all.put(uuid, expected);
       disk.admitBy(expected);
     }
+    if (device instanceof MemberDevice member) {
+      member.followShutdowns();
+    }
   }
 
   /**

@@ -10,6 +10,8 @@ import io.mirrorctl.core.block.DiskWrapper;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.ShutdownListener;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -64,6 +66,9 @@ final class MemberDevice extends DiskWrapper {
 
   private volatile String dismissal;
   private volatile boolean lagging;
+
+  /** Whether the disk's server has announced its shutdown and is still serving. */
+  private volatile boolean stopping;
 
   MemberDevice(BlockDevice device, DiskWatch watch, Env env) {
     super(device);
@@ -278,6 +283,38 @@ final class MemberDevice extends DiskWrapper {
 
   // ---- what the array does with the disk
 
+  /** Passes the shutdown announcements of the disk's server to the array from now on. */
+  void followShutdowns() {
+    onShutdown(
+        new ShutdownListener() {
+          @Override
+          public Vote announced() {
+            stopping = true;
+            return watch.shutdownAnnounced(MemberDevice.this);
+          }
+
+          @Override
+          public void ended() {
+            stopping = false;
+          }
+        });
+  }
+
+  boolean isStopping() {
+    return stopping;
+  }
+
+  /** An announced shutdown counts, so that the disk is neither relied on nor re-added. */
+  @Override
+  public Optional<String> trouble() {
+    return stopping ? Optional.of(PlannedStops.CAUSE) : super.trouble();
+  }
+
+  /** Returns whether the disk is in use and connected, and no failure or shutdown is known. */
+  boolean isAvailable() {
+    return !isGivenUp() && isConnected() && trouble().isEmpty();
+  }
+
   /**
    * The array is about to go on without it: as soon as it keeps a request waiting it is given up.
    *
@@ -481,6 +518,11 @@ final class MemberDevice extends DiskWrapper {
   /** Whether somebody has waited for so long, and the session with its disk server is lost. */
   boolean isUnreachableFor(long nanos) {
     return detector.isSilentFor(nanos) && sessions().flatMap(RemoteSessions::lost).isPresent();
+  }
+
+  /** Returns false while this node is out of contact with ZooKeeper. */
+  boolean hasLease() {
+    return !(device instanceof LeasedDevice leased) || leased.hasLease();
   }
 
   /** It stays in use all the same. */

@@ -13,6 +13,7 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 
 /**
  * An assembled RAID1 array on this node.
@@ -81,7 +82,17 @@ public final class MirrorArray implements Closeable {
     parts.expected().whenLost(use::taken, use::overruled);
     parts.events().listen(note::happened);
     parts.watch().judgedBy(silent::judge);
-    parts.watch().whenUnreachable(parts.cluster()::serverUnreachable);
+  }
+
+  private void watchDiskServers() {
+    BooleanSupplier reAdds = () -> reAdd().isActive() && parts.kind() != BitmapKind.NONE;
+
+    var stops =
+        new PlannedStops(parts.members(), parts.gate(), reAdds, reAdd()::status, parts.env());
+    var unreachable =
+        new UnreachableDisks(parts.members(), parts.cluster(), reAdds, parts.env().ticker());
+    parts.watch().whenStopping(stops::vote);
+    parts.watch().whenUnreachable(unreachable::check);
   }
 
   /**
@@ -117,6 +128,7 @@ public final class MirrorArray implements Closeable {
     }
     assembly.loadBits(parts.bitmap());
     use.begin(assembly);
+    watchDiskServers();
   }
 
   /** What the cluster asks of this array. */
@@ -248,6 +260,15 @@ public final class MirrorArray implements Closeable {
   /** For tests. */
   ArrayParts parts() {
     return parts;
+  }
+
+  /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
+  public List<String> availableDisks() {
+    return parts.members().current().receiving().stream()
+        .map(Leg::member)
+        .filter(member -> member.device().isAvailable())
+        .map(Member::disk)
+        .toList();
   }
 
   /** The array as it is now. */

@@ -81,6 +81,13 @@ public abstract class DiskWrapper implements VolatileDevice {
   }
 
   @Override
+  public void onShutdown(ShutdownListener listener) {
+    if (device instanceof VolatileDevice disk) {
+      disk.onShutdown(listener);
+    }
+  }
+
+  @Override
   public void acknowledgeLoss() {
     if (device instanceof VolatileDevice disk) {
       disk.acknowledgeLoss();

@@ -54,6 +54,11 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     requests.leaveBehind();
   }
 
+  /** Returns whether the node's lease is valid at this moment. */
+  public boolean hasLease() {
+    return lease.isValid();
+  }
+
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
     LeasedRequests.Counted request = requests.submit();

@@ -77,4 +77,7 @@ public interface VolatileDevice extends BlockDevice {
 
   /** The user knows that unflushed writes may be gone; requests are served again. */
   void acknowledgeLoss();
+
+  /** Sets the listener for shutdown announcements. Only disk servers make them. */
+  default void onShutdown(ShutdownListener listener) {}
 }

@@ -14,6 +14,9 @@ public final class Timeouts {
   /** A connection that was merely reset is reestablished within this time. */
   public static final Duration RECONNECT = Duration.ofSeconds(2);
 
+  /** After a network outage, a backoff can precede the attempt that reconnects. */
+  public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
+
   /** How long a node tries to reach a disk before it reports that it cannot. */
   public static final Duration PATH_PROBE = RECONNECT;
 
@@ -22,6 +25,11 @@ public final class Timeouts {
 
   /** The allowance for writing superblocks and exchanging messages when a disk is failed. */
   private static final Duration MEMBER_CHANGE = Duration.ofSeconds(6);
+
+  /**
+   * How long a stopping disk server waits for the nodes to probe another copy and fail its disk.
+   */
+  public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
   /**
    * How long a client waits for a connected node. In this time the node detects a slow disk, probes

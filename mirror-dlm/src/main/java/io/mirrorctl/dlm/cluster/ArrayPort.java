@@ -14,6 +14,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 import java.util.BitSet;
+import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -109,6 +110,16 @@ final class ArrayPort implements ClusterPort {
   @Override
   public void serverUnreachable() {
     ways.look();
+  }
+
+  @Override
+  public Duration unreachableDiskTimeout() {
+    return ways.unreachableDiskTimeout();
+  }
+
+  @Override
+  public void confirmUnreachable(int number, Runnable confirmed) {
+    ways.confirmUnreachable(number, confirmed);
   }
 
   @Override

@@ -6,6 +6,7 @@ import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.Probes.Reach;
@@ -123,7 +124,7 @@ final class DiskPaths {
 
   /** For another node. */
   boolean isReached(ArrayControl array, int number) {
-    if (unreached.containsKey(number)) {
+    if (unreached.containsKey(number) || isWaitingForConnection(array, number)) {
       return false;
     }
     try {
@@ -175,6 +176,12 @@ final class DiskPaths {
       }
     }
     return reachedByNobody;
+  }
+
+  /** A probe would add nothing to what the waiting requests show, and would prolong their stall. */
+  private static boolean isWaitingForConnection(ArrayControl array, int number) {
+    return array.sessions(number).flatMap(RemoteSessions::lost).isPresent()
+        && array.isSilent(number);
   }
 
   static Set<Integer> unreached(Map<Integer, Reach> found) {

@@ -7,9 +7,11 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.ClusterMessage.Cut;
 import io.mirrorctl.dlm.message.Delivery;
 import io.mirrorctl.dlm.store.Store;
@@ -19,6 +21,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.slf4j.Logger;
@@ -32,9 +35,9 @@ import org.slf4j.LoggerFactory;
  * clients, until another node has had the server cut their session. So none of them lands after it
  * has failed.
  *
- * <p>Requests wait until the member counts as silent if no other node reaches the server, if its
- * name is unknown here, if the server or a node of the array is of an earlier release, or if the
- * node with the token waits for these requests.
+ * <p>If no node reaches the server, {@link #confirmUnreachable} lets the disk be failed. Requests
+ * wait until the member counts as silent if the server's name is unknown here, if the server or a
+ * node is of an earlier release, or if the node with the token waits for these requests.
  *
  * <p>Threading: any thread.
  */
@@ -57,6 +60,7 @@ final class LostWays {
   private final Store store;
   private final Env env;
   private final AtomicBoolean busy = new AtomicBoolean();
+  private final Set<Integer> probing = ConcurrentHashMap.newKeySet();
 
   LostWays(Slots slots, Token token, Inbox inbox, DiskPaths paths, Store store, Env env) {
     this.slots = slots;
@@ -86,6 +90,37 @@ final class LostWays {
     return array.receiving().stream()
         .filter(number -> array.sessions(number).flatMap(RemoteSessions::lost).isPresent())
         .collect(toImmutableSet());
+  }
+
+  Duration unreachableDiskTimeout() {
+    return Timeouts.unreachableDisk(store.sessionTimeout());
+  }
+
+  /** Runs an action unless another node reaches the member. It does not block. */
+  void confirmUnreachable(int number, Runnable confirmed) {
+    if (paths.isLost()) {
+      return;
+    }
+    if (!paths.areChecked()) {
+      env.ioWhenPossible(confirmed);
+    } else if (probing.add(number)) {
+      env.ioWhenPossible(() -> probe(number, confirmed));
+    }
+  }
+
+  private void probe(int number, Runnable confirmed) {
+    try (Token.Held held = token.takeAlone()) {
+      paths.checkNotLost();
+      boolean inUse =
+          inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
+      if (inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()) {
+        confirmed.run();
+      }
+    } catch (IOException e) {
+      LOG.debug("cannot ask the other nodes about member {}: {}", number, e.getMessage());
+    } finally {
+      Future<?> _ = env.after(PAUSE, () -> probing.remove(number));
+    }
   }
 
   /** Asks the other nodes, unless that has just been done. Returns at once. */

@@ -60,7 +60,8 @@ final class Probes {
         array.probe(number);
         return new Reach.Reached(pause == FIRST_PAUSE_MILLIS);
       } catch (IOException e) {
-        if (env.millis() + pause >= end || !rests(pause)) {
+        boolean failedForAll = !array.receiving().contains(number);
+        if (failedForAll || env.millis() + pause >= end || !rests(pause)) {
           return new Reach.Failed(e.getMessage());
         }
         pause *= 2;

@@ -11,8 +11,10 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileDevice.Admission;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -31,6 +33,7 @@ final class DiskPath implements VolatileDevice {
   private final boolean isShortcut;
   private final Optional<PathSessions> sessions;
   private @Nullable Admission admission;
+  private Optional<ShutdownListener> shutdownListener = Optional.empty();
   private boolean closed;
 
   /** An operator brings it, and the node has only looked whether it is free. */
@@ -152,6 +155,16 @@ final class DiskPath implements VolatileDevice {
   @Override
   public boolean isConnected() {
     return life.isConnectedTo(disk);
+  }
+
+  @Override
+  public void onShutdown(ShutdownListener listener) {
+    shutdownListener = Optional.of(listener);
+  }
+
+  /** Returns the listener through which a schedule announces a shutdown of the disk's server. */
+  Optional<ShutdownListener> shutdownListener() {
+    return shutdownListener;
   }
 
   @Override

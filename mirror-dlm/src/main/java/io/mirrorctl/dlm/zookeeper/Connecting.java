@@ -53,7 +53,7 @@ final class Connecting {
   private void run() {
     try {
       byte[] user = user();
-      ZKClientConfig config = config();
+      ZKClientConfig config = config(options);
       open(new SessionClient(options, config, user), config, user);
     } catch (StoreException e) {
       fail(e);
@@ -190,7 +190,7 @@ final class Connecting {
     return line.getBytes(StandardCharsets.UTF_8);
   }
 
-  private ZKClientConfig config() throws StoreException {
+  static ZKClientConfig config(ZooKeeperOptions options) throws StoreException {
     var config = new ZKClientConfig();
     config.setProperty(ZKClientConfig.ENABLE_CLIENT_SASL_KEY, Boolean.toString(options.sasl()));
     config.setProperty(ZKClientConfig.DISABLE_AUTO_WATCH_RESET, "false");

@@ -42,6 +42,7 @@ final class Diagnosis {
   /** It brought persistent watches. */
   private static final String OLDEST = "3.6";
 
+  private static final String NO_QUORUM = "up, but serves nobody for want of a quorum";
   private static final byte[] QUESTION = "srvr".getBytes(StandardCharsets.US_ASCII);
 
   private final ZooKeeperOptions options;
@@ -100,6 +101,12 @@ final class Diagnosis {
   /** Whether a ZooKeeper is there that this node can talk to. */
   boolean isUp(String server) {
     return ask(server).server == Server.UP;
+  }
+
+  /** Returns whether the server responds and does not report that it is outside the quorum. */
+  boolean isServing(String server) {
+    Finding finding = ask(server);
+    return finding.server == Server.UP && !finding.text.equals(NO_QUORUM);
   }
 
   private enum Server {
@@ -242,7 +249,7 @@ final class Diagnosis {
       throw new EOFException("connection closed without an answer" + hint());
     }
     if (answer.contains("not currently serving")) {
-      return new Finding(Server.UP, "up, but serves nobody for want of a quorum");
+      return new Finding(Server.UP, NO_QUORUM);
     }
     if (answer.startsWith("Zookeeper version")) {
       return new Finding(Server.UP, "up and serving now" + version(answer));

@@ -111,7 +111,7 @@ class CutWayLifeTest {
         world.hosts().stream().map(one -> one.array().orElseThrow()).toList();
     cut(world.hosts(), List.of(disk));
 
-    simulation.run(Duration.ofSeconds(15));
+    simulation.run(Duration.ofSeconds(5)); // DiskServerLossTest covers longer outages.
 
     allServeWhenTheWaysAreBack();
     assertThat(arrays).allMatch(one -> one.halted().isEmpty());

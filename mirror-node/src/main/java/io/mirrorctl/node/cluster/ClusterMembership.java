@@ -10,6 +10,7 @@ import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.member.PastLives;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -18,6 +19,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
@@ -274,6 +276,11 @@ public final class ClusterMembership implements Closeable {
   /** Where the cluster is kept, in the form that another node has to be given. */
   public String zookeeper() {
     return ZooKeeperPlace.of(servers).toString();
+  }
+
+  /** Returns, by {@code host:port}, whether each ZooKeeper server is serving. It blocks. */
+  public Map<String, Boolean> probeZooKeeper() throws IOException {
+    return EnsembleProbe.serving(servers);
   }
 
   /**

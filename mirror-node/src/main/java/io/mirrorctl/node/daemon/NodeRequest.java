@@ -60,6 +60,7 @@ import java.util.Set;
   @JsonSubTypes.Type(value = NodeRequest.DryRun.class, name = "dry-run"),
   @JsonSubTypes.Type(value = NodeRequest.Config.class, name = "config"),
   @JsonSubTypes.Type(value = NodeRequest.Members.class, name = "members"),
+  @JsonSubTypes.Type(value = NodeRequest.OkToStop.class, name = "ok-to-stop"),
   @JsonSubTypes.Type(value = NodeRequest.AwayNodes.class, name = "away-nodes"),
   @JsonSubTypes.Type(value = NodeRequest.Fencing.class, name = "fencing"),
   @JsonSubTypes.Type(value = NodeRequest.Quorum.class, name = "quorum"),
@@ -400,6 +401,9 @@ public sealed interface NodeRequest<A> {
 
   /** Lists nodes that were in the cluster and no longer are; released nodes do not know it. */
   record AwayNodes() implements NodeRequest<List<AwayNode>> {}
+
+  /** Reports whether the node's host can be stopped without interrupting a clustered array. */
+  record OkToStop() implements NodeRequest<StopReport> {}
 
   /** Reports how dead nodes are fenced; nodes of the first release do not know it. */
   record Fencing() implements NodeRequest<FencingReport> {}

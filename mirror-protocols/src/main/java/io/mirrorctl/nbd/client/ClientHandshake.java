@@ -9,12 +9,14 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.ShutdownVotes;
 import io.mirrorctl.nbd.client.OptionChannel.Reply;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.EOFException;
@@ -212,6 +214,16 @@ final class ClientHandshake {
               + reply.text());
     }
     known = true;
+  }
+
+  /** Sends a vote, and returns whether the server announces its shutdown. It can be repeated. */
+  boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
+    server.extendTo(deadline);
+    Reply reply = server.ask(Nbd.OPT_POLL_SHUTDOWN, ShutdownVotes.encode(vote));
+    if (reply.type() != Nbd.REP_ERR_SHUTDOWN && !reply.isAck()) {
+      throw unsupported("the server does not announce shutdowns");
+    }
+    return reply.isError();
   }
 
   private static byte[] client(UUID id, int writes, String name) {

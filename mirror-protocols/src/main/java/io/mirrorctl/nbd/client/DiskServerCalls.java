@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.nbd.NodeIdentity;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -44,7 +45,12 @@ final class DiskServerCalls implements RemoteSessions {
   Fence fence(Map<Integer, Long> nodes) throws IOException {
     List<NodeIdentity> victims = self.peers(nodes);
     setup.owed().add(nodes);
+    if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
+      return Fence.BEFORE_USE; // The next session delivers the fence before any request.
+    }
     try {
+      // An idle connection may not have noticed a dead host, which must not delay the takeover.
+      call(setup.in(Timeouts.RECONNECT), _ -> {});
       Deadline deadline = setup.connectDeadline();
       link.disk().look(deadline); // another disk's server would refuse them as well, in vain
       call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FencingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -27,6 +28,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicReference;
+import org.jspecify.annotations.Nullable;
 
 /**
  * An export of an NBD server as a device.
@@ -62,6 +65,8 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   private final ServerPathCheck pathCheck;
   private final ServerLink link;
   private final ServerExport export;
+  private final ClientSession.Setup setup;
+  private final AtomicReference<@Nullable ShutdownPoller> poller = new AtomicReference<>();
 
   /** Present for a node whose server knows nodes. */
   private final Optional<DiskServerCalls> calls;
@@ -73,6 +78,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     this.name = setup.uri().toString();
     this.pathCheck = new ServerPathCheck(setup, link);
     this.link = link;
+    this.setup = setup;
     this.export = link.export();
     this.features = Set.copyOf(export.features(setup.config().readOnly()));
     this.calls =
@@ -224,6 +230,22 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   @Override
+  public void onShutdown(ShutdownListener listener) {
+    if (export.endsSessions()) { // Other NBD servers may accept only one connection.
+      var next = new ShutdownPoller(setup, link, listener);
+      replacePoller(next);
+      next.start();
+    }
+  }
+
+  private void replacePoller(@Nullable ShutdownPoller next) {
+    ShutdownPoller previous = poller.getAndSet(next);
+    if (previous != null) {
+      previous.close();
+    }
+  }
+
+  @Override
   public void acknowledgeLoss() {
     link.acknowledgeLoss();
   }
@@ -246,6 +268,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   @Override
   public void close() {
     link.close(0);
+    replacePoller(null);
   }
 
   @Override

@@ -36,7 +36,7 @@ final class OptionChannel {
   private static final int MAX_REPLY = 4096 + 64;
 
   private final ClientSocket socket;
-  private final Deadline deadline;
+  private Deadline deadline;
   private final ByteBuffer in = ByteBuffer.allocate(2 * MAX_REPLY).flip();
   private boolean noZeroes;
 
@@ -84,6 +84,11 @@ final class OptionChannel {
     } catch (SSLException e) {
       throw new IOException("the server is not used: " + explain(e, tls), e);
     }
+  }
+
+  /** Sets a new deadline, for a connection that stays in the handshake. */
+  void extendTo(Deadline next) {
+    deadline = next;
   }
 
   /** Sends an option, and returns its first reply. */

@@ -13,6 +13,7 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.channels.SocketChannel;
+import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -125,7 +126,8 @@ public final class NbdServer implements Closeable {
             new Quota(config.threads()),
             watch,
             new SharedReader(env, watch, config.connections(), many),
-            fences);
+            fences,
+            new ShutdownAnnouncer(env.ticker()));
     var server = new NbdServer(resources, tls, listeners);
     env.io().execute(resources.watch());
     env.io().execute(resources.reader()::run);
@@ -141,9 +143,9 @@ public final class NbdServer implements Closeable {
     return listeners.stream().map(Listener::address).toList();
   }
 
-  /** Clients connected at the moment, those still in the handshake included. */
+  /** Returns the number of connections, including handshakes but not polls for a shutdown. */
   public int connections() {
-    return places.used();
+    return Math.max(0, places.used() - server.shutdown().connections());
   }
 
   /** Connections that are read by one thread at the moment. */
@@ -195,11 +197,22 @@ public final class NbdServer implements Closeable {
   }
 
   private void ended(Connection connection, Quota place) {
+    server.shutdown().disconnected(connection);
     place.give();
     synchronized (connections) {
       connections.remove(connection);
       connections.notifyAll();
     }
+  }
+
+  /**
+   * Announces to the nodes that this disk server is about to be closed, and keeps serving until
+   * they have stopped using the disk.
+   *
+   * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
+   */
+  public void announceShutdown(Duration rebuildTimeout) throws InterruptedException {
+    server.shutdown().announce(rebuildTimeout);
   }
 
   /**
@@ -215,6 +228,7 @@ public final class NbdServer implements Closeable {
     }
     List<Connection> all = List.copyOf(connections);
     all.stream().filter(c -> c.session() == null).forEach(Connection::abort);
+    server.shutdown().close();
     List<Session> sessions =
         all.stream().map(Connection::session).filter(Objects::nonNull).toList();
     try {

@@ -1,11 +1,13 @@
 package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.HostReport;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.ShutdownVotes;
 import io.mirrorctl.nbd.server.Negotiated.Headers;
 import io.mirrorctl.nbd.server.OptionData.Malformed;
 import io.mirrorctl.net.Input;
@@ -202,6 +204,7 @@ final class Negotiation {
         case Nbd.OPT_SESSION -> session(data, replies);
         case Nbd.OPT_CHECK_PATH -> checkPath(data, replies);
         case Nbd.OPT_HOST_REPORT -> hostReport(data, replies);
+        case Nbd.OPT_POLL_SHUTDOWN -> pollShutdown(data, replies);
         case Nbd.OPT_ATTACH -> attach(data, replies);
         default -> {
           foreign = true;
@@ -446,6 +449,19 @@ final class Negotiation {
     checkOnlyOne(who);
     client = who;
     replies.ack();
+  }
+
+  private void pollShutdown(OptionData data, OptionReplies replies)
+      throws InterruptedException, Malformed {
+    Vote vote = ShutdownVotes.decode(data.u32());
+    data.end();
+    if (server.fences().isEmpty()) {
+      replies.error(Nbd.REP_ERR_UNSUP, "this is not a disk server");
+    } else if (server.shutdown().poll(gate, vote)) {
+      replies.error(Nbd.REP_ERR_SHUTDOWN, "the server is shutting down");
+    } else {
+      replies.ack();
+    }
   }
 
   private void checkOnlyOne(DiskClient who) throws Malformed {

@@ -24,7 +24,8 @@ record Resources(
     Quota extraThreads,
     ConnectionWatch watch,
     SharedReader reader,
-    Optional<NodeFences> fences) {
+    Optional<NodeFences> fences,
+    ShutdownAnnouncer shutdown) {
 
   /** Of a connection to this device. */
   ConnectionTerms terms(BlockDevice device) {

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.server;
 
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.command.base.TimeOption;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.SmallFile;
 import io.mirrorctl.core.env.Env;
@@ -15,6 +16,7 @@ import io.mirrorctl.node.daemon.process.DiskServer;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -30,7 +32,7 @@ import picocli.CommandLine.Parameters;
       "The server rejects all requests from fenced nodes. When it is ready, it prints one"
           + " line: ready disk=... name=... nbd=... state=..., followed by http=... if --http is"
           + " given. On SIGTERM, it first waits for the attachments on this host to write back"
-          + " their data."
+          + " their data, and then for the nodes to stop using the disk."
     })
 public final class ServeDiskCommand extends Subcommand {
   @Parameters(paramLabel = "DISK", description = "A file or block device.")
@@ -77,6 +79,14 @@ public final class ServeDiskCommand extends Subcommand {
               + " that data.")
   private boolean force;
 
+  @Option(
+      names = "--rebuild-wait",
+      paramLabel = "TIME",
+      description =
+          "How long to keep serving after SIGTERM while the disk holds the last current copy and"
+              + " another copy is being rebuilt from it. Default: 10m.")
+  private String rebuildWait = "10m";
+
   @Mixin private HttpOption http;
 
   @Mixin private NbdListenOptions tls;
@@ -84,11 +94,13 @@ public final class ServeDiskCommand extends Subcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     DiskServer.Config config = config();
+    Duration rebuildTimeout = rebuildTimeout();
     NbdListenOptions.warn(
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warn(config.http(), console);
     DiskServer server = DiskServer.start(config, Env.system());
-    Serving.onEnd(() -> ServerStop.stop(server, console));
+    Serving.onEnd(
+        () -> ServerStop.stop(server, () -> server.announceShutdown(rebuildTimeout), console));
     if (!server.isDirect()) {
       console.note(
           "%s is on a file system without direct I/O, so a crash of this host loses what was not flushed",
@@ -96,6 +108,14 @@ public final class ServeDiskCommand extends Subcommand {
     }
     Serving.serve(server.readyLine(), console);
     return ExitCode.DONE;
+  }
+
+  private Duration rebuildTimeout() {
+    try {
+      return TimeOption.parse("--rebuild-wait", rebuildWait);
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
   }
 
   private DiskServer.Config config() throws IOException {

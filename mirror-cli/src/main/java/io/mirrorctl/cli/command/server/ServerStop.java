@@ -16,12 +16,20 @@ final class ServerStop {
 
   /** Closes the server and exits. A shutdown hook calls this. */
   static void stop(Closeable server, Console console) {
+    stop(server, () -> {}, console);
+  }
+
+  /**
+   * Works like {@link #stop(Closeable, Console)}, and runs a handover before closing the server.
+   */
+  static void stop(Closeable server, Runnable handover, Console console) {
     Env env = Env.system();
     Serving.end(
         () -> {
           try (server) {
             var extension = Serving.extendStopTimeout(() -> true);
             LocalAttachments.awaitWriteback(env);
+            handover.run();
             var _ = env.after(CLOSE_TIMEOUT, () -> extension.cancel(false));
           }
         },

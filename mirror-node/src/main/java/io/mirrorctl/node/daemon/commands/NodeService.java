@@ -60,6 +60,7 @@ public final class NodeService {
   private final DiskCommands disks;
   private final Waits waits;
   private final DamageCommands damage;
+  private final StopCheck stopCheck;
   private final Monitoring monitoring;
   private final PresentConfig config;
   private final RememberedArrays remembered;
@@ -92,6 +93,7 @@ public final class NodeService {
     this.remembered = remembered;
     this.directory = directory;
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
+    this.stopCheck = new StopCheck(arrays, slots, env);
     this.waits = new Waits(arrays, slots, events, env);
     this.monitoring = new Monitoring(arrays, health, events);
     this.damage = new DamageCommands(config, arrays, waits);
@@ -166,6 +168,7 @@ public final class NodeService {
       case NodeRequest.Config _ -> config.keys();
       case NodeRequest.Members _ -> membership().members();
       case NodeRequest.AwayNodes _ -> membership().away();
+      case NodeRequest.OkToStop _ -> stopCheck.run(status());
       case NodeRequest.Fencing _ -> membership().operations().fencing();
       case NodeRequest.Quorum _ -> membership().operations().quorum();
       case NodeRequest.Locks r -> insight.locks(r.array());

@@ -4,6 +4,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.FencingDevice;
 import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.VolatileDevice;
 import java.io.IOException;
 import java.util.Map;
@@ -58,6 +59,13 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
   public void admitBy(Admission admission) {
     if (device() instanceof VolatileDevice disk) {
       disk.admitBy(admission);
+    }
+  }
+
+  @Override
+  public void onShutdown(ShutdownListener listener) {
+    if (device() instanceof VolatileDevice disk) {
+      disk.onShutdown(listener);
     }
   }
 

@@ -199,7 +199,20 @@ public final class DiskServer implements Closeable {
             httpAddress().map(address -> " http=" + address).orElse(""));
   }
 
-  /** Finishes requests in flight and gives the disk up. */
+  /**
+   * Lets the nodes stop using the disk before {@link #close}, so that their clients do not stall.
+   *
+   * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
+   */
+  public void announceShutdown(Duration rebuildTimeout) {
+    try {
+      server.announceShutdown(rebuildTimeout);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Finishes the requests in flight, and then flushes and closes the disk. */
   @Override
   public synchronized void close() throws IOException {
     if (closed) {
@@ -210,6 +223,7 @@ public final class DiskServer implements Closeable {
     try (stateLock;
         disk) {
       server.close();
+      disk.flush();
     } finally {
       http.ifPresent(HttpEndpoint::close);
     }

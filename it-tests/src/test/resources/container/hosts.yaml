@@ -1,0 +1,61 @@
+# Three hosts, each with a node and a ZooKeeper server. Two of them also run a disk server.
+x-zookeeper: &zookeeper
+  image: ${ZOOKEEPER_IMAGE}
+  restart: on-failure
+  networks: [ensemble]
+  volumes: ["../../../../../packaging/container/zoo.cfg:/conf/zoo.cfg:ro"]
+
+x-node: &node
+  image: ${MIRRORCTL_IMAGE}
+  init: true
+  restart: on-failure
+  networks: [clients, ensemble, storage-a, storage-b]
+  volumes: ["./disks-node.yaml:/etc/mirrorctl/node.yaml:ro"]
+
+services:
+  zk1:
+    <<: *zookeeper
+    environment: {ZOO_MY_ID: "1"}
+  zk2:
+    <<: *zookeeper
+    environment: {ZOO_MY_ID: "2"}
+  zk3:
+    <<: *zookeeper
+    environment: {ZOO_MY_ID: "3"}
+
+  disk-a:
+    image: ${MIRRORCTL_IMAGE}
+    init: true
+    restart: on-failure
+    command: [serve-disk, /disks/a, --nbd, "0.0.0.0:10810"]
+    networks: [storage-a]
+    volumes: ["disks:/disks"]
+  disk-b:
+    image: ${MIRRORCTL_IMAGE}
+    init: true
+    restart: on-failure
+    command: [serve-disk, /disks/b, --nbd, "0.0.0.0:10810"]
+    networks: [storage-b]
+    volumes: ["disks:/disks"]
+
+  n1:
+    <<: *node
+    command: [node, --config, /etc/mirrorctl/node.yaml, --name, n1]
+  n2:
+    <<: *node
+    command: [node, --config, /etc/mirrorctl/node.yaml, --name, n2]
+  n3:
+    <<: *node
+    command: [node, --config, /etc/mirrorctl/node.yaml, --name, n3]
+
+networks:
+  clients:
+  ensemble:
+    internal: true
+  storage-a:
+    internal: true
+  storage-b:
+    internal: true
+
+volumes:
+  disks:

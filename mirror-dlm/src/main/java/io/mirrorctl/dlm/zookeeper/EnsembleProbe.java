@@ -1,0 +1,25 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import io.mirrorctl.dlm.store.StoreException;
+import java.io.IOException;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** Queries each server of a ZooKeeper ensemble directly, without a session. */
+public final class EnsembleProbe {
+  private EnsembleProbe() {}
+
+  /** Returns, by {@code host:port}, whether each server is serving. It can block for seconds. */
+  public static Map<String, Boolean> serving(ZooKeeperOptions options) throws IOException {
+    try {
+      var diagnosis = new Diagnosis(options, Connecting.config(options));
+      Map<String, Boolean> serving = new LinkedHashMap<>();
+      for (String server : EnsembleServers.of(options.connectString()).split(",", -1)) {
+        serving.put(server, diagnosis.isServing(server));
+      }
+      return serving;
+    } catch (StoreException e) {
+      throw new IOException(e.getMessage(), e);
+    }
+  }
+}

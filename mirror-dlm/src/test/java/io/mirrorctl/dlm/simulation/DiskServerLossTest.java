@@ -1,0 +1,224 @@
+package io.mirrorctl.dlm.simulation;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.block.ShutdownListener;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.SlotState;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Scripted schedules in which disk servers shut down or die under load. Times are virtual. */
+@ExtendWith(Silent.class)
+class DiskServerLossTest {
+  private static final Duration LIMIT = Duration.ofMinutes(1);
+  private static final Duration TIMEOUT =
+      Timeouts.unreachableDisk(Host.SETTINGS.heartbeat().sessionTimeout());
+
+  private final Simulation simulation = new Simulation(6);
+  private final World world =
+      new World(Profile.find("cut-way").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private SharedDisk disk;
+  private List<SharedDisk> otherDisks;
+
+  @BeforeEach
+  void begin() throws IOException {
+    world.begin();
+    assertServes(world.hosts(), LIMIT);
+    simulation.run(Duration.ofSeconds(2)); // The nodes agree on the automatic re-add.
+    disk = world.disks().getFirst();
+    otherDisks = world.disks().subList(1, world.disks().size());
+  }
+
+  private void assertServes(List<Host> hosts, Duration limit) {
+    hosts.forEach(Host::beginToServe);
+    assertThat(
+            simulation.runUntil(
+                () -> hosts.stream().allMatch(host -> host.array().isPresent() && host.hasServed()),
+                limit))
+        .as("clients are served")
+        .isTrue();
+  }
+
+  private boolean isInSync(SharedDisk member) {
+    return world.bitmaps().isInSync(member);
+  }
+
+  private static Stream<ShutdownListener> listeners(Host host, SharedDisk member) {
+    return host.life().stream()
+        .flatMap(life -> member.pathsOf(life).stream())
+        .flatMap(path -> path.shutdownListener().stream());
+  }
+
+  /** Announces a shutdown to every node once, and returns their votes. */
+  private Set<Vote> announce(List<SharedDisk> disks) {
+    Set<Vote> votes = EnumSet.noneOf(Vote.class);
+    for (Host host : world.hosts()) {
+      host.life()
+          .ifPresent(life -> {
+            var _ =
+                life.ask(() ->
+                    votes.addAll(
+                        disks.stream()
+                            .flatMap(member -> listeners(host, member))
+                            .map(ShutdownListener::announced)
+                            .toList()));
+          });
+    }
+    simulation.run(Duration.ofMillis(50));
+    return votes;
+  }
+
+  private void awaitVote(List<SharedDisk> disks, Vote vote, Duration limit) {
+    long end = simulation.nanos() + limit.toNanos();
+    while (!announce(disks).equals(Set.of(vote))) {
+      assertThat(simulation.nanos()).as("all nodes vote %s in time", vote).isLessThan(end);
+    }
+  }
+
+  private void shutDown(List<SharedDisk> disks) {
+    awaitVote(disks, Vote.PROCEED, Timeouts.DISK_RELEASE);
+    disks.forEach(member -> disconnect(world.hosts(), member));
+  }
+
+  private static void disconnect(List<Host> hosts, SharedDisk member) {
+    for (Host host : hosts) {
+      host.ways().clog(member);
+      host.ways().notice(member);
+      listeners(host, member).forEach(ShutdownListener::ended);
+    }
+  }
+
+  private void restart(SharedDisk member) {
+    world.hosts().forEach(host -> host.ways().restore(member));
+  }
+
+  @Test
+  void clientsDoNotWaitForAServerThatAnnouncedItsShutdown() {
+    shutDown(List.of(disk));
+
+    assertThat(isInSync(disk)).as("the disk is in use").isFalse();
+    assertServes(world.hosts(), Timeouts.RECONNECT);
+  }
+
+  @Test
+  void aReleaseSurvivesTheDeathOfANode() {
+    var _ = announce(List.of(disk));
+    world.hosts().getFirst().crash();
+    shutDown(List.of(disk));
+
+    assertServes(world.hosts().subList(1, world.hosts().size()), TIMEOUT.dividedBy(2));
+  }
+
+  @Test
+  void serversThatStopTogetherAreNeitherFailedNorDelayed() {
+    shutDown(world.disks());
+
+    assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
+  }
+
+  @Test
+  void theLastCopyIsNotDelayedIfNoOtherDiskCanBeRebuilt() {
+    shutDown(otherDisks);
+    shutDown(List.of(disk));
+
+    assertThat(isInSync(disk)).isTrue();
+  }
+
+  @Test
+  void theLastCopyIsKeptUntilAReturningDiskIsRebuilt() {
+    shutDown(otherDisks);
+    assertServes(world.hosts(), LIMIT);
+    restart(otherDisks.getFirst());
+
+    awaitVote(List.of(disk), Vote.PROCEED, LIMIT);
+
+    assertThat(isInSync(otherDisks.getFirst())).as("another copy is current").isTrue();
+    disconnect(world.hosts(), disk);
+    assertServes(world.hosts(), Timeouts.RECONNECT);
+  }
+
+  @Test
+  void aDeadServerIsFailedAfterOneTimeout() {
+    disconnect(world.hosts(), disk);
+    simulation.run(TIMEOUT.minusSeconds(1));
+    assertThat(isInSync(disk)).isTrue();
+
+    assertServes(world.hosts(), Duration.ofSeconds(4));
+    assertThat(isInSync(disk)).isFalse();
+  }
+
+  @Test
+  void aHostThatDiesWithANodeAndADiskCostsOneTimeout() {
+    world.hosts().getFirst().crash();
+    disconnect(world.hosts(), disk);
+    simulation.run(TIMEOUT.minusSeconds(1));
+
+    assertServes(world.hosts().subList(1, world.hosts().size()), Duration.ofSeconds(4));
+  }
+
+  @Test
+  void aServerThatDiesDuringATakeoverCostsOneTimeout() {
+    Lockspace lockspace = world.hosts().getLast().array().orElseThrow().lockspace();
+    world.hosts().getFirst().crash();
+    assertThat(
+            simulation.runUntil(
+                () -> !lockspace.view().slotsIn(SlotState.NeedsTakeover.class).isEmpty(), LIMIT))
+        .isTrue();
+    disconnect(world.hosts(), disk);
+    simulation.run(TIMEOUT.minusSeconds(1));
+
+    assertServes(world.hosts().subList(1, world.hosts().size()), Duration.ofSeconds(4));
+  }
+
+  @Test
+  void aServerThatAnotherNodeReachesIsNotFailed() {
+    Host host = world.hosts().getFirst();
+    host.ways().inDisk(disk, true);
+    disconnect(List.of(host), disk);
+    simulation.run(TIMEOUT.plusSeconds(5));
+
+    assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
+  }
+
+  @Test
+  void aZooKeeperOutageAddsOnlyAShortGracePeriod() {
+    disconnect(world.hosts(), disk);
+    simulation.run(TIMEOUT.minusSeconds(2));
+    world.servers().stop();
+    assertThat(
+            simulation.runUntil(
+                () ->
+                    world.hosts().stream().noneMatch(host -> host.life().orElseThrow().isLeased()),
+                LIMIT))
+        .isTrue();
+    simulation.run(Duration.ofMillis(120));
+    world.servers().start();
+    simulation.run(Timeouts.RECONNECT_AFTER_OUTAGE.minusSeconds(1));
+
+    assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
+    assertServes(world.hosts(), Duration.ofSeconds(3));
+  }
+
+  @Test
+  void anOutageOfAllServersFailsNoDisk() {
+    world.disks().forEach(member -> disconnect(world.hosts(), member));
+    simulation.run(TIMEOUT.plusSeconds(4));
+    restart(disk);
+    simulation.run(Duration.ofSeconds(1));
+    otherDisks.forEach(this::restart);
+    assertServes(world.hosts(), LIMIT);
+
+    assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
+  }
+}

@@ -1,0 +1,107 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Verifies that scripted schedules detect bugs in the handling of stopped and dead hosts. */
+@Tag("slow")
+class PlantedStopBugsTest {
+  static Stream<Arguments> bugs() {
+    return Stream.of(
+        Arguments.of(
+            PlantedBug.of(
+                "a disk server exits before the nodes have released its disk",
+                "core/array/PlannedStops",
+                "} return Vote.IN_USE;",
+                "} return Vote.PROCEED;"),
+            "clientsDoNotWaitForAServerThatAnnouncedItsShutdown",
+            "the disk is in use"),
+        Arguments.of(
+            PlantedBug.of(
+                "a disk is released in favor of one that is also stopping",
+                "core/array/PlannedStops",
+                "other != except && other.device().isAvailable()",
+                "other != except"),
+            "serversThatStopTogetherAreNeitherFailedNorDelayed",
+            "all disks stay in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "the last current copy stops during a rebuild",
+                "core/array/PlannedStops",
+                "return Vote.REBUILDING;",
+                "return Vote.PROCEED;"),
+            "theLastCopyIsKeptUntilAReturningDiskIsRebuilt",
+            "another copy is current"),
+        Arguments.of(
+            PlantedBug.of(
+                "the last current copy waits for a rebuild that cannot start",
+                "core/array/PlannedStops",
+                "returning || anyAvailable(set.recovering())",
+                "set.isDegraded()"),
+            "theLastCopyIsNotDelayedIfNoOtherDiskCanBeRebuilt",
+            "vote PROCEED"),
+        Arguments.of(
+            PlantedBug.of(
+                "a regroup waits for the disk of a dead host",
+                "core/array/UnreachableDisks",
+                "device.leaveBehind();",
+                ""),
+            "aHostThatDiesWithANodeAndADiskCostsOneTimeout",
+            "clients are served"),
+        Arguments.of(
+            PlantedBug.of(
+                "a disk is failed early although another node reaches it",
+                "dlm/cluster/LostWays",
+                "inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()",
+                "inUse"),
+            "aServerThatAnotherNodeReachesIsNotFailed",
+            "all disks stay in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "a ZooKeeper outage counts against a disk",
+                "core/array/UnreachableDisks",
+                "!device.hasLease() ||",
+                ""),
+            "aZooKeeperOutageAddsOnlyAShortGracePeriod",
+            "all disks stay in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "an outage of all disk servers counts against the last to return",
+                "core/array/UnreachableDisks",
+                "|| availableCopies().findAny().isEmpty()",
+                ""),
+            "anOutageOfAllServersFailsNoDisk",
+            "all disks stay in sync"));
+  }
+
+  @ParameterizedTest(name = "{0}")
+  @MethodSource("bugs")
+  void isFound(PlantedBug bug, String schedule, String symptom) throws Exception {
+    bug.assertFoundBy("dlm.simulation.DiskServerLossTest#" + schedule, symptom);
+  }
+
+  @Test
+  void anIgnoredLeaseVersionIsFound() throws Exception {
+    PlantedBug.of(
+            "a renewal that was missed during a reconnection is ignored",
+            "dlm/member/LeaseVersions",
+            "&& previous.version() == version",
+            "")
+        .assertFoundBy("dlm.member.LeaseVersionsTest#aMissedRenewalRestartsTheWait", "lease age");
+  }
+
+  @Test
+  void anUnverifiedLeaseVersionIsFound() throws Exception {
+    PlantedBug.of(
+            "a lease keeps its age across a reconnection without being read",
+            "dlm/member/LeaseVersions",
+            "current.clear();",
+            "")
+        .assertFoundBy("dlm.member.LeaseVersionsTest#aDeletedEntryProvesNothing", "lease age");
+  }
+}

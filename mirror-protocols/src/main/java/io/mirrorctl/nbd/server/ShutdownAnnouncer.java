@@ -1,0 +1,115 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.env.Timeouts;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
+
+/**
+ * Announces a disk server's shutdown to the clients that poll for it, and collects their votes
+ * (docs/protocols/fencing.md, Planned shutdown).
+ *
+ * <p>Threading: any thread.
+ */
+final class ShutdownAnnouncer {
+  private static final System.Logger LOG = System.getLogger(ShutdownAnnouncer.class.getName());
+
+  /** How long a poll is held while there is nothing to announce. */
+  private static final Duration POLL = Duration.ofSeconds(2);
+
+  /** The vote of a client that has stopped polling expires, because its host may be dead. */
+  private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
+
+  private static final long RECHECK_MILLIS = 100;
+
+  private record Ballot(Vote vote, long castNanos) {}
+
+  private final Ticker ticker;
+  private final CountDownLatch stopping = new CountDownLatch(1);
+  private final Map<Object, Ballot> ballots = new ConcurrentHashMap<>();
+  private volatile boolean announced;
+
+  ShutdownAnnouncer(Ticker ticker) {
+    this.ticker = ticker;
+  }
+
+  /** Records a connection's vote, and returns whether a shutdown is announced within a poll. */
+  boolean poll(Object connection, Vote vote) throws InterruptedException {
+    cast(connection, vote);
+    return stopping.await(POLL.toMillis(), TimeUnit.MILLISECONDS) && announced;
+  }
+
+  private synchronized void cast(Object connection, Vote vote) {
+    ballots.put(connection, new Ballot(vote, ticker.read()));
+    notifyAll();
+  }
+
+  /** Discards the vote of a closed connection. */
+  void disconnected(Object connection) {
+    ballots.remove(connection);
+  }
+
+  /** Returns the number of connections that only poll. */
+  int connections() {
+    return ballots.size();
+  }
+
+  /** Implements {@link NbdServer#announceShutdown}. */
+  synchronized void announce(Duration rebuildTimeout) throws InterruptedException {
+    announced = true;
+    stopping.countDown();
+    long start = ticker.read();
+    long releaseStart = start;
+    boolean logged = false;
+    while (true) {
+      Set<Vote> votes = votes();
+      if (votes.contains(Vote.REBUILDING)) {
+        if (hasElapsed(rebuildTimeout, start)) {
+          LOG.log(
+              Level.WARNING,
+              "stopping before the rebuild has finished, because --rebuild-wait has expired; the array is unavailable until this server is started again");
+          return;
+        }
+        if (!logged) {
+          logged = true;
+          LOG.log(
+              Level.WARNING,
+              "this disk holds the last current copy, so the shutdown waits up to {0} s for the rebuild of another copy; mirrorctl status on a node shows its progress",
+              Long.toString(rebuildTimeout.toSeconds()));
+        }
+        releaseStart = ticker.read();
+      } else if (!votes.contains(Vote.IN_USE)) {
+        return;
+      } else if (hasElapsed(Timeouts.DISK_RELEASE, releaseStart)) {
+        LOG.log(
+            Level.WARNING,
+            "stopping although a node has not released the disk in time; its clients may stall briefly");
+        return;
+      }
+      wait(RECHECK_MILLIS);
+    }
+  }
+
+  private Set<Vote> votes() {
+    return ballots.values().stream()
+        .filter(ballot -> !hasElapsed(VOTE_LIFETIME, ballot.castNanos()))
+        .map(Ballot::vote)
+        .collect(Collectors.toSet());
+  }
+
+  private boolean hasElapsed(Duration time, long sinceNanos) {
+    return Duration.ofNanos(ticker.read() - sinceNanos).compareTo(time) >= 0;
+  }
+
+  /** Ends the polls that are being held, without announcing anything. */
+  void close() {
+    stopping.countDown();
+  }
+}
