@@ -170,6 +170,8 @@ class ServeDiskIT {
   @Tag("slow")
   @Test
   void aDiskServerThatIsKilledAndStartedAgainUnderLoadHasLostNothing() throws Exception {
+    // The session timeout also limits how long the server may take to start.
+    nodes = new ClusterNodes(directory, Duration.ofSeconds(20));
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");

@@ -28,6 +28,7 @@ class ManualCoverageTest {
       install.md  | docker build              | the built archive: packaging/try does the same
       security.md | netty-codec.jar           | Debian's ZooKeeper as a service of a real systemd
       cluster.md  | sg_persist                | a SCSI disk of the kernel
+      cluster.md  | systemctl reboot          | three hosts: RollingReboot does the same with containers
       iscsi.md    | sg_persist                | a SCSI disk of the kernel
       iscsi.md    | vrrp_script               | keepalived on two hosts
       iscsi.md    | find_multipaths           | Linux's initiator: it-tests/src/iscsi/multipath reads it

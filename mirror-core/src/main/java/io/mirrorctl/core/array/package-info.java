@@ -26,8 +26,8 @@
  *       log of one member, which {@code PartialWrite} fills and {@code BadBlockRepair} empties.
  *   <li><b>Changes of the members.</b> {@code MemberChanges} is the one way, and keeps the {@code
  *       Condemned}. {@code SetCommits} makes a change durable, and {@code SetSwitch} applies it to
- *       the other parts. {@code LossRecorder}, {@code SilentDisks} and {@code VacantRoles} request
- *       changes automatically.
+ *       the other parts. {@code LossRecorder}, {@code SilentDisks}, {@code UnreachableDisks},
+ *       {@code PlannedStops} and {@code VacantRoles} request changes automatically.
  *   <li><b>Returning disks.</b> Once there is a {@code ReAddAgreement}, {@code AutomaticReAdd}
  *       makes a {@code ReAddAttempt}, with a {@code TrialWrite} if the disk was full. {@code
  *       FailureJournal} and {@code FailureRecordUpkeep} record why disks failed.

@@ -26,8 +26,8 @@
  *   <li><b>Trim and zeroes.</b> {@code Allocation} is a {@code FileAllocation}, {@code
  *       DiskAllocation} or {@code TrimAllocation}. {@code DiskQueue}, {@code ThinVolume}, {@code
  *       MappedDevice} and {@code ScsiQuestion} find out which.
- *   <li><b>Disks over a connection.</b> {@code VolatileDevice}, with {@code RemoteSessions} and
- *       {@code LostSession}. A {@code DiskWrapper} passes all that on.
+ *   <li><b>Disks over a connection.</b> {@code VolatileDevice}, with {@code ShutdownListener},
+ *       {@code RemoteSessions} and {@code LostSession}. A {@code DiskWrapper} passes all that on.
  *   <li><b>The lease of a node.</b> {@code LeasedDevice} asks the {@code IoLease} for each request,
  *       and {@code LeasedChange} for each step of one.
  *   <li><b>Fencing.</b> {@code FencingDevice} and {@code OwedFences}. {@code ReservedDisk} fences
@@ -36,7 +36,8 @@
  *   <li><b>For servers.</b> {@code ClientLease}, {@code LostWrites} and {@code SharedRanges}.
  *   <li><b>Linux.</b> {@code Libc}, {@code Syscall} and {@code Errno}. {@code Blkid} names what is
  *       on a {@code DiskSketch}.
- *   <li><b>No devices.</b> {@code SmallFile}, {@code LockFile} and {@code ShellWord}.
+ *   <li><b>No devices.</b> {@code SmallFile}, {@code PreallocatedFile}, {@code LockFile} and {@code
+ *       ShellWord}.
  * </ul>
  */
 package io.mirrorctl.core.block;
