@@ -108,4 +108,23 @@ class HealthRemediesTest {
       node.awaitHealthy();
     }
   }
+
+  @Test
+  void corruptDataIsRepairedOrAccepted() throws IOException {
+    Path x = node.emptyDisk();
+    Path y = node.emptyDisk();
+    assertThat(Cli.run("create", "sums", x, y, "--checksums").code()).isZero();
+    node.succeed("assemble", "sums", x, y);
+    node.succeed("wait", "sums", "--for", "checksums");
+    NodeRig.overwrite(y, 4 << 20, "corrupt");
+    assertThat(node.run("check", "sums").code()).isOne();
+    node.applyRemedy(ProblemCode.COPIES_DIFFER, "sums");
+
+    NodeRig.overwrite(x, 4 << 20, "one");
+    NodeRig.overwrite(y, 4 << 20, "another");
+    assertThat(node.run("check", "sums").code()).isOne();
+    assertThat(node.run("status", "--test").code()).isOne();
+    node.applyRemedy(ProblemCode.DATA_DAMAGED, "8 sectors");
+    node.succeed("status", "--test");
+  }
 }

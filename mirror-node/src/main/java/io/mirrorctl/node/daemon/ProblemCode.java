@@ -72,10 +72,16 @@ public enum ProblemCode {
       "Restore this disk, its server or the connection. Do not replace it, because it holds the current data."),
   DATA_DAMAGED(
       Severity.CRITICAL,
-      Scope.NODE,
+      Scope.ARRAY,
       null,
       "Some blocks match their checksum on no disk.",
-      "`check` lists the sectors. Restore the affected files from a backup, or accept the current contents with `repair`."),
+      "Re-add any missing disk, and run `check --mend`. Restore the files that remain damaged from a backup, or accept their contents with `repair`."),
+  COPIES_DIFFER(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      null,
+      "The disks differ and have not been repaired.",
+      "Run `check --mend`. Where there is no checksum, choose the correct disk with `repair --from`."),
   MEMBER_AT_RISK(
       Severity.CRITICAL,
       Scope.NODE,

@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.DamageSummary;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
@@ -67,6 +68,7 @@ final class ArrayCheck {
     ArrayStatus status = array.status();
     RedundancyCheck.find(array, status, out);
     members.find(status, out);
+    findDamage(out);
     array
         .clients()
         .failures()
@@ -104,6 +106,36 @@ final class ArrayCheck {
                     .planned(true)
                     .advice("To resume it, run:")
                     .command("mirrorctl sync %s --resume", name)));
+  }
+
+  private void findDamage(Consumer<Finding> out) {
+    DamageSummary damage = array.mirror().damage().summary();
+    if (damage.damagedSectors() > 0) {
+      out.accept(
+          finding(
+                  ProblemCode.DATA_DAMAGED,
+                  "%d sectors of %s match their checksum on no disk"
+                      .formatted(damage.damagedSectors(), name))
+              .advice(
+                  "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents for good instead, run:"
+                      .formatted(name))
+              .command("mirrorctl repair %s", name));
+    }
+    if (damage.differingSectors() > 0) {
+      Finding differing =
+          finding(
+              ProblemCode.COPIES_DIFFER,
+              "%d sectors differ between the disks of %s"
+                  .formatted(damage.differingSectors(), name));
+      out.accept(
+          array.mirror().checksums().status().isPresent()
+              ? differing
+                  .advice("To repair the blocks that have a checksum and list the others, run:")
+                  .command("mirrorctl check %s --mend", name)
+              : differing.advice(
+                  "Decide which disk is correct, and run mirrorctl repair %s --from DISK."
+                      .formatted(name)));
+    }
   }
 
   private Optional<String> stallCause(ArrayStatus status, Optional<String> clusterDelay) {
