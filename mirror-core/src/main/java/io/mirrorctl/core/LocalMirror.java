@@ -1,34 +1,52 @@
 package io.mirrorctl.core;
 
+import static com.google.common.base.Preconditions.checkArgument;
+
 import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceChannel;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.SparseFile;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncThread;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 
 /**
- * An array that this process has for itself: made or assembled, kept in sync, read and written. The
- * door for Java programs that embed the mirror.
+ * An array that this process uses exclusively. This is the entry point for programs that embed a
+ * mirror; start with {@link #open(NewArray)}.
  *
- * <p>Units: offsets are bytes; {@link #read} and {@link #write} need no alignment. Threading: any
- * thread. Failure: {@link io.mirrorctl.core.array.ArrayException} if it cannot be assembled; {@link
- * IOException} from a write means that nothing is known about it, from a read that no member could
- * give the data. Run the process with {@code --enable-native-access=ALL-UNNAMED}, as disks are read
- * and written through the C library.
+ * <p>Offsets are in bytes, and {@link #read} and {@link #write} need no alignment. All methods are
+ * thread-safe. After a failed write, the contents of its range are undefined. A read fails only if
+ * no member can supply the data.
+ *
+ * <p>Run the JVM with {@code --enable-native-access=ALL-UNNAMED}, because disks are accessed
+ * through the C library.
  */
 public final class LocalMirror implements Mirror {
+  private static final JavaAdvice ASSEMBLY_ADVICE =
+      new JavaAdvice(
+          Map.of(
+              "--run",
+              "LocalMirror.openDegraded",
+              "--force",
+              "ArrayOptions.withForce(true)",
+              "--readonly",
+              "ArrayOptions.withReadOnly(true)"));
+
   private final MirrorArray array;
   private final SyncThread sync;
   private final BlockDevice device;
@@ -42,33 +60,145 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Makes a new array of files or block devices, and opens it. In the background its disks are made
-   * equal then, unless they {@linkplain NewArray#withAssumeClean are}.
+   * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link
+   * NewArray#withSizeBytes} specifies a size, they are created as sparse files. This method never
+   * overwrites existing data. An existing array keeps its size and other settings.
    *
-   * @throws io.mirrorctl.core.array.ArrayException if a disk holds anything and {@link
-   *     NewArray#withForce} does not say that it may be lost; nothing was written then
+   * @throws ArrayException if a member is missing that has not been recorded as failed, or if the
+   *     disks hold another array or other data
+   * @throws IllegalArgumentException if {@link NewArray#withForce} is set
+   */
+  public static LocalMirror open(NewArray wanted) throws IOException {
+    return open(wanted, ArrayOptions.DEFAULT);
+  }
+
+  /** Works like {@link #open(NewArray)}, with options. A read-only array is never created. */
+  public static LocalMirror open(NewArray wanted, ArrayOptions options) throws IOException {
+    checkArgument(
+        !wanted.force(),
+        "LocalMirror.open never overwrites data; remove NewArray.withForce(), or call LocalMirror.create");
+    List<Path> disks = pathsOf(wanted);
+    DiskSurvey survey = DiskSurvey.of(wanted.name(), disks);
+    if (!survey.members().isEmpty()) {
+      return assemblePaths(wanted.name(), survey.members(), options, survey.problems());
+    }
+    if (options.readOnly()) {
+      throw ArrayException.failed("there is no array to open read-only").after(survey.problems());
+    }
+    if (survey.allBlank()) {
+      return create(wanted, options);
+    }
+    if (wanted.sizeBytes() > 0 && disks.stream().allMatch(LocalMirror::isNewFile)) {
+      return createFiles(wanted, options);
+    }
+    throw ArrayException.refused(
+            "no member of array %s was found, so check the paths. A new array needs either blank disks, or new file names and NewArray.withSizeBytes"
+                .formatted(wanted.name()))
+        .after(survey.problems());
+  }
+
+  /**
+   * Works like {@link #open(NewArray)}, but also starts without members that are missing, blank or
+   * unreadable, and leaves those disks unchanged. Writes that reached only those members are not
+   * visible.
+   */
+  public static LocalMirror openDegraded(NewArray wanted) throws IOException {
+    return open(wanted, ArrayOptions.DEFAULT.withRun(true));
+  }
+
+  /** A missing device must not be replaced by a regular file, which would exist only in memory. */
+  private static boolean isNewFile(Path disk) {
+    Path path = disk.toAbsolutePath().normalize();
+    return Files.notExists(path) && (!path.startsWith("/dev") || path.startsWith("/dev/shm"));
+  }
+
+  private static LocalMirror createFiles(NewArray wanted, ArrayOptions options) throws IOException {
+    long size = wanted.sizeBytes();
+    // The data offset grows with the disk up to about 128 MiB, and checksums need a thousandth.
+    long metadata = (8L << 20) + Math.min(size / 8, 256L << 20) + size / 256;
+    List<Path> created = new ArrayList<>();
+    try {
+      for (Path disk : pathsOf(wanted)) {
+        created.add(Files.createFile(disk));
+        SparseFile.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
+      }
+    } catch (IOException e) {
+      deleteAll(created);
+      throw ArrayException.failed(
+          "the files of array %s cannot be created (%s); check that their directories exist and are writable"
+              .formatted(wanted.name(), e),
+          e);
+    }
+    try {
+      return create(wanted.withAssumeClean(), options);
+    } catch (ArrayException e) {
+      // A refusal to protect data means that another process has already used the new files.
+      if (e.reason() == ArrayException.Reason.FAILED) {
+        deleteAll(created);
+      }
+      throw e;
+    }
+  }
+
+  private static void deleteAll(List<Path> files) throws IOException {
+    for (Path file : files) {
+      Files.deleteIfExists(file);
+    }
+  }
+
+  /**
+   * Creates an array on existing files or block devices, and opens it. The disks are synchronized
+   * in the background, unless {@link NewArray#withAssumeClean} is set.
+   *
+   * @throws ArrayException if a disk holds data and {@link NewArray#withForce} is not set; nothing
+   *     has been written in that case
    */
   public static LocalMirror create(NewArray wanted) throws IOException {
-    List<BlockDevice> devices = open(wanted.allDisks().stream().map(Path::of).toList());
+    return create(wanted, ArrayOptions.DEFAULT);
+  }
+
+  private static LocalMirror create(NewArray wanted, ArrayOptions options) throws IOException {
+    List<BlockDevice> devices = openDevices(pathsOf(wanted), options);
     try {
       ArrayCreation.plan(wanted.on(devices, Optional.empty()), Env.system()).overwrite();
+    } catch (ArrayException e) {
+      closeAll(devices, e);
+      throw JavaAdvice.CREATE.rewrite(e);
     } catch (IOException | RuntimeException | Error e) {
       closeAll(devices, e);
       throw e;
     }
-    return assemble(wanted.name(), devices, ArrayOptions.DEFAULT, Env.system());
+    return assemble(wanted.name(), devices, options, Env.system());
   }
 
-  /** Assembles a complete array from its member files or block devices. */
+  private static List<Path> pathsOf(NewArray wanted) {
+    return wanted.allDisks().stream().map(Path::of).toList();
+  }
+
+  private static LocalMirror assemblePaths(
+      String name, List<Path> disks, ArrayOptions options, List<String> problems)
+      throws IOException {
+    try {
+      return assemble(name, openDevices(disks, options), options, Env.system());
+    } catch (ArrayException e) {
+      throw ASSEMBLY_ADVICE.rewrite(e.after(problems));
+    }
+  }
+
+  /** Assembles an existing, complete array from its member files or block devices. */
   public static LocalMirror assemble(Path... disks) throws IOException {
-    return assemble("array", open(List.of(disks)), ArrayOptions.DEFAULT, Env.system());
+    return assemblePaths("array", List.of(disks), ArrayOptions.DEFAULT, List.of());
   }
 
-  private static List<BlockDevice> open(List<Path> disks) throws IOException {
+  private static List<BlockDevice> openDevices(List<Path> disks, ArrayOptions options)
+      throws IOException {
     List<BlockDevice> devices = new ArrayList<>();
     try {
       for (Path disk : disks) {
-        devices.add(FileDevice.open(disk, new DeviceAccess.Exclusive()));
+        devices.add(
+            FileDevice.open(
+                disk,
+                options.readOnly() ? new DeviceAccess.ReadOnly() : new DeviceAccess.Exclusive()));
       }
       return devices;
     } catch (IOException | RuntimeException | Error e) {
@@ -78,11 +208,11 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Assembles an array.
+   * Assembles an array from open devices. The command line shares this method, so its messages name
+   * flags, which correspond to the components of {@link ArrayOptions}.
    *
-   * @param name under which it is known here
-   * @param devices its members, open; they belong to the array, and are closed with it or when this
-   *     fails
+   * @param name the name of the array in messages
+   * @param devices the members, which are closed with the array or when this method fails
    */
   public static LocalMirror assemble(
       String name, List<? extends BlockDevice> devices, ArrayOptions options, Env env)
@@ -109,16 +239,45 @@ public final class LocalMirror implements Mirror {
     unaligned.read(offset, into);
   }
 
-  /** Writes all of the buffer; readable when this returns, durable after {@link #flush}. */
+  /**
+   * Writes the whole buffer. The data is readable immediately, and durable after {@link #flush}.
+   */
   public void write(long offset, ByteBuffer from) throws IOException {
     unaligned.write(offset, from, WriteOption.NONE);
   }
 
-  /** Returns when all writes that returned before are on stable storage of every member. */
+  /** Returns when all completed writes are on the stable storage of every member. */
   public void flush() throws IOException {
     device.flush();
   }
 
+  /**
+   * Returns a new channel at position 0. Closing it flushes its writes and leaves the array open.
+   */
+  public DeviceChannel channel() {
+    return DeviceChannel.of(unaligned);
+  }
+
+  /**
+   * Adds a blank file or block device. If a member is missing, the disk is rebuilt in the
+   * background; otherwise it becomes a spare.
+   *
+   * @throws ArrayException if the disk holds other data or is too small
+   */
+  public void add(Path disk) throws IOException {
+    BlockDevice added = FileDevice.open(disk, new DeviceAccess.Exclusive());
+    try {
+      array.members().add(added, false);
+    } catch (ArrayException e) {
+      closeAll(List.of(added), e);
+      throw new JavaAdvice(Map.of("--force", "array().members().add(device, true)")).rewrite(e);
+    } catch (IOException | RuntimeException e) {
+      closeAll(List.of(added), e);
+      throw e;
+    }
+  }
+
+  /** Returns the usable size of the array. */
   public long sizeBytes() {
     return unaligned.sizeBytes();
   }

@@ -6,25 +6,21 @@ import io.mirrorctl.core.resync.SyncThread;
 import java.io.Closeable;
 import java.io.IOException;
 
-/**
- * An array in use by this process, for itself or together with other nodes.
- *
- * <p>Threading: any thread.
- */
+/** An array that this process is using, alone or with other nodes. It is thread-safe. */
 public interface Mirror extends Closeable {
 
-  /** State and disk management. */
+  /** Returns the interface for status queries and disk management. */
   MirrorArray array();
 
-  /** Resync, recovery and scrub. */
+  /** Returns the interface for resyncs, rebuilds and scrubs. */
   SyncThread sync();
 
-  /** The array as a device, for example to export it; closing that does nothing. */
+  /** Returns the array as a block device. Closing that device has no effect. */
   BlockDevice device();
 
   /**
-   * Stops the array here: requests under way end, what was not flushed is flushed, and its disks
-   * are closed, also where that fails.
+   * Stops the array on this node: waits for requests in flight, flushes, and closes the disks even
+   * if the flush fails.
    */
   @Override
   void close() throws IOException;

@@ -1,7 +1,6 @@
 /**
- * Mirrors in this process alone, for Java programs: {@link io.mirrorctl.core.LocalMirror} is the
- * door. This module needs only the JDK and Guava, and opens no sockets.
+ * Mirrors for Java programs. {@link LocalMirror} is the entry point.
  *
- * <p>API: all.
+ * <p>API: {@link LocalMirror} and {@link Mirror}. The rest may change in any release.
  */
 package io.mirrorctl.core;

@@ -57,6 +57,8 @@ public final class CoreRules {
                     .and()
                     .doNotHaveFullyQualifiedName(core + "Mirror")
                     .and()
+                    .haveNameNotMatching(core + "(DiskSurvey|JavaAdvice)(\\$.*)?")
+                    .and()
                     .doNotHaveSimpleName("package-info")
                     .should()
                     .resideInAnyPackage(known)))

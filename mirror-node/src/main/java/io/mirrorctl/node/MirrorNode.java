@@ -1,9 +1,13 @@
 package io.mirrorctl.node;
 
+import io.mirrorctl.core.JavaAdvice;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -20,6 +24,7 @@ import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
 import java.util.OptionalLong;
 import java.util.function.Consumer;
 
@@ -115,8 +120,12 @@ public final class MirrorNode implements Closeable {
    *     that it may be lost
    */
   public BlockDevice create(NewArray wanted) throws IOException {
-    node.create(wanted);
-    return device(wanted.name());
+    return advising(
+        JavaAdvice.CREATE,
+        () -> {
+          node.create(wanted);
+          return device(wanted.name());
+        });
   }
 
   /**
@@ -128,9 +137,45 @@ public final class MirrorNode implements Closeable {
    * @return as {@link #device}
    */
   public BlockDevice assemble(String array, String... disks) throws IOException {
+    return startArray(array, disks, false);
+  }
+
+  /**
+   * Works like {@link #assemble}, but also starts the array if members are missing and no other
+   * node is using it. List only the remaining disks. Writes that reached only the missing members
+   * are not visible.
+   */
+  public BlockDevice assembleDegraded(String array, String... disks) throws IOException {
+    return startArray(array, disks, true);
+  }
+
+  private BlockDevice startArray(String array, String[] disks, boolean degraded)
+      throws IOException {
     List<String> names = Arrays.stream(disks).map(Disks::name).toList();
-    var _ = node.ask(new NodeRequest.Assemble(array, names, false, false, false, false));
+    var _ =
+        ask(
+            new NodeRequest.Assemble(array, names, degraded, false, false, false),
+            "--run",
+            "MirrorNode.assembleDegraded");
     return device(array);
+  }
+
+  /** Sends a request whose error message should name a method instead of a flag. */
+  private <T> T ask(NodeRequest<T> request, String flag, String method) throws IOException {
+    return advising(new JavaAdvice(Map.of(flag, method)), () -> node.ask(request));
+  }
+
+  private static <T> T advising(JavaAdvice advice, Await.Task<T> call) throws IOException {
+    try {
+      return call.run();
+    } catch (ArrayException e) {
+      throw advice.rewrite(e);
+    } catch (CommandException e) {
+      String message = advice.rewrite(e.getMessage());
+      throw message.equals(e.getMessage())
+          ? e
+          : new CommandException(e.code(), message, e.getCause());
+    }
   }
 
   /**
@@ -159,7 +204,8 @@ public final class MirrorNode implements Closeable {
 
   private DiskChange add(String array, String disk, boolean force) throws IOException {
     String name = Disks.name(disk);
-    return DiskChange.given(node.ask(new NodeRequest.Add(array, name, force)), name);
+    return DiskChange.given(
+        ask(new NodeRequest.Add(array, name, force), "--force", "MirrorNode.addWithForce"), name);
   }
 
   /**
@@ -181,7 +227,11 @@ public final class MirrorNode implements Closeable {
       throws IOException {
     String name = Disks.name(with);
     return DiskChange.given(
-        node.ask(new NodeRequest.Replace(array, Disks.name(old), name, force)), name);
+        ask(
+            new NodeRequest.Replace(array, Disks.name(old), name, force),
+            "--force",
+            "MirrorNode.replaceWithForce"),
+        name);
   }
 
   /**

@@ -180,15 +180,25 @@ class MirrorNodeTest {
   }
 
   @Test
+  void aMissingMemberLeadsToAdviceThatWorks() throws Exception {
+    String[] disks = array("vol");
+    assertThatThrownBy(() -> node.assemble("vol", disks[0]))
+        .hasMessageContaining("MirrorNode.assembleDegraded");
+    assertThat(node.assembleDegraded("vol", disks[0]).sizeBytes()).isPositive();
+  }
+
+  @Test
   void disksThatHoldSomethingAreOnlyTakenByForce() throws Exception {
     String[] old = array("old");
     String a = disk("a");
     assertThatThrownBy(() -> node.create(NewArray.of("vol", a, old[0])))
-        .hasMessageContainingAll(old[0], "holds", "--force");
+        .hasMessageContainingAll(old[0], "holds", "NewArray.withForce()");
     var _ = node.create(NewArray.of("vol", a, disk("b")));
 
-    assertThatThrownBy(() -> node.add("vol", old[0])).hasMessageContainingAll(old[0], "--force");
-    assertThatThrownBy(() -> node.replace("vol", a, old[0])).hasMessageContaining("--force");
+    assertThatThrownBy(() -> node.add("vol", old[0]))
+        .hasMessageContainingAll(old[0], "addWithForce");
+    assertThatThrownBy(() -> node.replace("vol", a, old[0]))
+        .hasMessageContaining("replaceWithForce");
     assertThat(node.detail("vol").members()).hasSize(2);
 
     assertThat(node.addWithForce("vol", old[0]).array().members()).hasSize(3);

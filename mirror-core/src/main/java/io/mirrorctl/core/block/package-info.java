@@ -2,8 +2,8 @@
  * Block devices: what the engine reads and writes, and the ranges and slots it names.
  *
  * <p>API: {@link BlockDevice}, {@link BlockSizes}, {@link WriteOption}, {@link DeviceFeature},
- * {@link FileDevice}, {@link DeviceAccess}, {@link DeviceException}, {@link IoFailure} and {@link
- * SectorRange}. The rest may change in any release.
+ * {@link DeviceChannel}, {@link FileDevice}, {@link DeviceAccess}, {@link DeviceException}, {@link
+ * IoFailure} and {@link SectorRange}. The rest may change in any release.
  *
  * <p>The classes by job, each job with its main class first:
  *
@@ -38,6 +38,8 @@
  *       on a {@code DiskSketch}.
  *   <li><b>No devices.</b> {@code SmallFile}, {@code PreallocatedFile}, {@code LockFile} and {@code
  *       ShellWord}.
+ *   <li><b>Embedding.</b> {@code DeviceChannel} connects a device to Java I/O, and {@code
+ *       SparseFile} prepares a new disk file.
  * </ul>
  */
 package io.mirrorctl.core.block;

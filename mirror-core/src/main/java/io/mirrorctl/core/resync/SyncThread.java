@@ -139,7 +139,7 @@ public final class SyncThread implements AutoCloseable {
    * and gives way to copying that becomes due meanwhile.
    *
    * @return completes when done, or cancelled by {@link #cancelScrub} with what was found until
-   *     then
+   *     then. Cancelling the future or timing it out also ends the scrub.
    */
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
     return request(correction, OptionalLong.empty());
@@ -175,7 +175,13 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
+    var _ = request.result().whenComplete((_, _) -> cancelIfPending(request));
     return request.result();
+  }
+
+  /** Ends a scrub whose future the caller has cancelled or timed out. */
+  private void cancelIfPending(ScrubRequest request) {
+    update(() -> scrubCancelled |= request.equals(requested));
   }
 
   /** Ends a check or repair; does nothing if there is none. */
