@@ -30,6 +30,8 @@ public final class DlmRules {
                 .resideInAPackage(dlm + ".")
                 .and()
                 .resideOutsideOfPackage(dlm + "zookeeper..")
+                .and()
+                .doNotHaveFullyQualifiedName(dlm + "Locks")
                 .should()
                 .dependOnClassesThat()
                 .resideInAnyPackage(ZOOKEEPER)),
@@ -68,6 +70,8 @@ public final class DlmRules {
                 .resideOutsideOfPackage(dlm + "zookeeper..")
                 .and()
                 .doNotHaveFullyQualifiedName(dlm + "LockManager")
+                .and()
+                .doNotHaveFullyQualifiedName(dlm + "Locks")
                 .should()
                 .dependOnClassesThat()
                 .resideInAPackage(dlm + "zookeeper..")),

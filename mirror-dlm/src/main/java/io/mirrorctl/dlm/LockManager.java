@@ -3,6 +3,9 @@ package io.mirrorctl.dlm;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.callback.CallbackProxies;
+import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.lock.CallerLockspace;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
@@ -31,66 +34,78 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 /**
- * One node's part in a cluster, with its locks: the door for programs that want the lock manager
- * and nothing else. One instance is one incarnation; when it has halted, another one is made.
+ * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
+ * that need only locks should start with {@link Locks}. After a halt, close the instance and join
+ * again.
  *
  * <ul>
- *   <li>{@link #lockspace}: locks with the modes, conversions, blocking callbacks and value blocks
- *       of Linux's DLM
- *   <li>{@link #channel}: the same, and broadcasts that all nodes apply in one order
- *   <li>{@link #membership}: which nodes are up, ejecting one, regroups, and this node's lease
+ *   <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value
+ *       blocks of the Linux DLM.
+ *   <li>{@link #channel} adds broadcasts that all nodes apply in the same order.
+ *   <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes.
  * </ul>
  *
- * <p>For trials on one host, {@link io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper} runs a server.
+ * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on
+ * callback threads, also where an interface says that they run on the loop. They start in the order
+ * of their events and run one at a time, unless one of them waits for a future of this instance or
+ * takes longer than 250 ms. The following ones then continue concurrently.
  *
- * <p>Threading: callable from any thread but the callbacks', as all methods block.
+ * <p>Cancelling the future of a lock request, a transaction or an unsent message, or timing it out,
+ * withdraws the request. Releases, messages within a transaction and changes of the membership
+ * always run to completion.
  */
 public final class LockManager implements AutoCloseable {
   private static final Logger LOG = LoggerFactory.getLogger(LockManager.class);
-  private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
+  static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
-  /** Of all nodes of this process. */
+  /** The earlier incarnations of all nodes in this process. */
   private static final PastLives PAST = new PastLives();
 
-  /** Longer than a join may take: what does not answer by then has lost its servers. */
+  /** This exceeds the join timeout, so it expires only if ZooKeeper is unreachable. */
   private static final Duration PATIENCE = Duration.ofSeconds(90);
 
   private final Loop loop;
   private final Membership membership;
+  private final Membership callerMembership;
+  private final Callbacks callbacks;
   private final Duration lastTasks;
   private final JoinedLockspaces lockspaces = new JoinedLockspaces();
   private final List<BroadcastChannel> channels = new ArrayList<>();
   private final AtomicBoolean closed = new AtomicBoolean();
 
-  private LockManager(Loop loop, Membership membership, Duration lastTasks) {
+  private LockManager(Loop loop, Membership membership, Callbacks callbacks, Duration lastTasks) {
     this.loop = loop;
     this.membership = membership;
+    this.callbacks = callbacks;
+    this.callerMembership = CallbackProxies.service(Membership.class, membership, callbacks);
     this.lastTasks = lastTasks;
   }
 
   /**
-   * Joins the cluster that is kept below the root of these servers, or begins it.
+   * Joins the cluster that is stored at the root path of the options, and creates it if necessary.
    *
-   * @param node number of this node, 1 to 64, its own for ever
-   * @throws IOException if it cannot, saying why
+   * @param node this node's permanent, unique number, from 1 to 64
+   * @throws IOException if the node cannot join
    */
   public static LockManager join(ZooKeeperOptions servers, int node) throws IOException {
     return join(servers, MemberSettings.of(node), new MembershipListener() {});
   }
 
   /**
-   * The same with all that can be set. The session timeout of the servers' options does not count,
-   * as it follows from the cluster's heartbeat.
+   * Joins with custom settings. The session timeout of the options is ignored, because it is
+   * derived from the cluster's heartbeat.
    *
-   * @param listener is notified when nodes join or go, and if this node halts
+   * @param listener is notified when nodes join or leave, and when this node halts
    */
   public static LockManager join(
       ZooKeeperOptions servers, MemberSettings settings, MembershipListener listener)
@@ -99,11 +114,11 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * The same in a cluster whose nodes can do more than lose their servers.
+   * Joins with an arbiter and a fence agent.
    *
-   * @param arbiter says whether this node goes on when half of the nodes or more are gone, or when
-   *     two report each other as unreachable; all nodes need one of the same kind
-   * @param fence makes sure that a dead node can write no more, before others get its locks
+   * @param arbiter decides whether this node continues when at least half of the nodes are down, or
+   *     when two nodes report each other as unreachable; all nodes need the same kind of arbiter
+   * @param fence ensures that a dead node can no longer write before other nodes receive its locks
    */
   public static LockManager join(
       ZooKeeperOptions servers,
@@ -124,21 +139,28 @@ public final class LockManager implements AutoCloseable {
       Duration limit)
       throws IOException {
     var halting = new AtomicReference<Membership>();
-    Loop loop =
-        Loop.start("mirror-dlm-" + settings.node(), (_, e) -> failed(settings, halting.get(), e));
-    Membership membership =
+    Loop loop = Loop.start("mirror-dlm-" + settings.node(), (_, e) -> failed(halting.get(), e));
+    var callbacks = new Callbacks(Env.system(), e -> failed(halting.get(), e));
+    Executor haltingOnFailure = task -> callbacks.execute(() -> runOrHalt(task, halting.get()));
+    halting.set(
         Membership.of(
             settings,
             new MemberPorts(
                 loop,
                 Env.system(),
                 timeout -> connect(servers, timeout, loop),
-                listener,
-                arbiter,
-                fence,
-                PAST));
-    halting.set(membership);
-    LockManager manager = new LockManager(loop, membership, settings.lastTasks());
+                CallbackProxies.listener(MembershipListener.class, listener, haltingOnFailure),
+                CallbackProxies.listener(Arbiter.class, arbiter, callbacks),
+                CallbackProxies.listener(FenceAgent.class, fence, callbacks),
+                PAST)));
+    return join(loop, halting.get(), callbacks, settings.lastTasks(), limit);
+  }
+
+  /** Joins with a prepared membership, and takes ownership of its loop. */
+  static LockManager join(
+      Loop loop, Membership membership, Callbacks callbacks, Duration lastTasks, Duration limit)
+      throws IOException {
+    LockManager manager = new LockManager(loop, membership, callbacks, lastTasks);
     boolean joined = false;
     try {
       JoinResult result = manager.await(membership.join(limit), "the join");
@@ -154,10 +176,19 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  /** An error means that the lock manager or its user broke a contract: the node must not go on. */
-  private static void failed(MemberSettings settings, Membership membership, Throwable thrown) {
-    LOG.error("node {}: a callback failed", settings.node(), thrown);
-    if (thrown instanceof Error) {
+  private static void runOrHalt(Runnable listener, Membership membership) {
+    try {
+      listener.run();
+    } catch (RuntimeException e) {
+      membership.halt("the membership listener failed: " + e);
+      throw e;
+    }
+  }
+
+  /** Logs a failed task. An {@link Error} indicates a broken invariant, so the node halts. */
+  static void failed(@Nullable Membership membership, Throwable thrown) {
+    LOG.error("a callback of the lock manager failed", thrown);
+    if (thrown instanceof Error && membership != null) {
       membership.halt("a task of its loop failed: " + thrown);
     }
   }
@@ -168,19 +199,29 @@ public final class LockManager implements AutoCloseable {
         .thenApply(store -> store);
   }
 
-  /** Joins a lockspace of 64 slots, the first one making it. */
+  /** Joins a lockspace of 64 slots, and creates it if necessary. */
   public Lockspace lockspace(String name) throws IOException {
     return lockspace(name, new LockspaceSettings(64, Map.of()), new LockspaceListener() {});
   }
 
   /**
-   * Joins a lockspace. All parts of a program share what the first call returns.
+   * Joins a lockspace. Call this once per name, and share the result within the program.
    *
-   * @param listener is notified when members join or go
-   * @throws IOException if it cannot, saying why
-   * @throws IllegalStateException if this node is in that lockspace
+   * @param listener is notified when members join or leave
+   * @throws IOException if the lockspace is full, its settings differ, or this node has halted
+   * @throws IllegalStateException if this node has already joined the lockspace
    */
   public Lockspace lockspace(String name, LockspaceSettings settings, LockspaceListener listener)
+      throws IOException {
+    return new CallerLockspace(internalLockspace(name, settings, relayed(listener)), callbacks);
+  }
+
+  private LockspaceListener relayed(LockspaceListener listener) {
+    return CallbackProxies.listener(LockspaceListener.class, listener, callbacks);
+  }
+
+  /** Joins a lockspace whose futures and callbacks run on the loop. */
+  Lockspace internalLockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
     Lockspace lockspace = joined(name, () -> Lockspace.join(node(), name, settings, listener));
     membership.onViewChange(lockspace::nodesGone);
@@ -188,26 +229,30 @@ public final class LockManager implements AutoCloseable {
     return lockspace;
   }
 
-  /** Joins a lockspace of 64 slots and the broadcasts in it; a member has 30 s to answer. */
+  /** Joins a lockspace of 64 slots and its broadcasts. Members must reply within 30 seconds. */
   public LockspaceChannel channel(String name, MessageListener receiver) throws IOException {
     return channel(name, ChannelSettings.DEFAULT, new LockspaceListener() {}, receiver);
   }
 
   /**
-   * Joins a lockspace and takes this node's place in the broadcasts there. A member that does not
-   * answer in time is ejected from the cluster; if this node cannot follow the others, or fails
-   * when it has sent something in its first transaction, it halts, which the listener of the
-   * membership hears.
+   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the
+   * cluster. This node halts if it cannot apply a message, or if its first transaction fails after
+   * sending one.
    *
-   * @param listener is notified when members join or go
-   * @param receiver applies the messages of the others, from the end of this call on at the latest
-   * @throws IOException if it cannot, saying why; the lockspace is left again then
-   * @throws IllegalStateException if this node is in that lockspace
+   * @param listener is notified when members join or leave
+   * @param receiver applies the messages of other nodes, possibly before this method returns
+   * @throws IOException if the join fails; the node has then left the lockspace
+   * @throws IllegalStateException if this node has already joined the lockspace
    */
   public LockspaceChannel channel(
       String name, ChannelSettings settings, LockspaceListener listener, MessageListener receiver)
       throws IOException {
-    var binding = new ChannelBinding(membership, node(), listener, receiver);
+    var binding =
+        new ChannelBinding(
+            membership,
+            node(),
+            relayed(listener),
+            CallbackProxies.listener(MessageListener.class, receiver, callbacks));
     Lockspace lockspace =
         joined(name, () -> binding.join(name, settings.lockspace(), settings.limit()));
     BroadcastChannel channel = binding.channel().channel();
@@ -223,10 +268,11 @@ public final class LockManager implements AutoCloseable {
     synchronized (channels) {
       channels.add(channel);
     }
-    return binding.channel();
+    channel.relayThrough(callbacks);
+    return new LockspaceChannel(new CallerLockspace(lockspace, callbacks), channel);
   }
 
-  /** The name is free when this is done. */
+  /** Leaves the lockspace, so that it can be joined again. */
   private void leave(BroadcastChannel channel, Lockspace lockspace) {
     try {
       await(
@@ -246,7 +292,8 @@ public final class LockManager implements AutoCloseable {
         boolean done = false;
         try {
           var learnt = new CompletableFuture<Void>();
-          loop.execute(() -> learn(settings, first, learnt));
+          Transaction relayed = CallbackProxies.service(Transaction.class, first, callbacks);
+          callbacks.execute(() -> learn(settings, relayed, learnt));
           await(learnt, what);
           await(first.end(), what);
           done = true;
@@ -303,7 +350,7 @@ public final class LockManager implements AutoCloseable {
         return lockspace;
       }
       case JoinOutcome.Full(int members, int needTakeover) ->
-          throw new IOException(
+          throw new LockspaceFullException(
               "lockspace %s has no free slot: %d members, %d slots wait for a takeover (Lockspace.takenOver)"
                   .formatted(name, members, needTakeover));
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
@@ -329,15 +376,15 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  /** The cluster's services: which nodes are up, eject, regroup, the lease. */
+  /** Returns the cluster's membership services and this node's lease. */
   public Membership membership() {
-    return membership;
+    return callerMembership;
   }
 
   /**
-   * Sees messages on their way through, gives up all locks, leaves the lockspaces, then the
-   * cluster. If the servers do not answer in time, the others will take it for a death. Does
-   * nothing the second time.
+   * Completes messages in flight, releases all locks, and leaves the lockspaces and the cluster. If
+   * ZooKeeper does not reply in time, the other nodes treat this node as dead. Further calls have
+   * no effect.
    */
   @Override
   public void close() {
@@ -371,7 +418,7 @@ public final class LockManager implements AutoCloseable {
 
   private <T> T await(CompletableFuture<T> future, String what) throws IOException {
     try {
-      return Await.within(future, PATIENCE, what);
+      return Await.within(callbacks.relay(future), PATIENCE, what);
     } catch (TimeoutException e) {
       throw new IOException(
           "%s did not complete within %d s".formatted(what, PATIENCE.toSeconds()), e);

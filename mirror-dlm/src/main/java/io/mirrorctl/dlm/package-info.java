@@ -1,6 +1,6 @@
 /**
- * Distributed locks, membership and broadcasts for Java programs: {@link
- * io.mirrorctl.dlm.LockManager} is the door.
+ * Distributed locks, membership and broadcasts for Java programs. {@link Locks} provides blocking
+ * locks, and {@link LockManager} the complete asynchronous interface.
  *
  * <p>API: all.
  */

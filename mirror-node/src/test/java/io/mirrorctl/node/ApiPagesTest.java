@@ -4,7 +4,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.Mirror;
+import io.mirrorctl.dlm.LockHandle;
 import io.mirrorctl.dlm.LockManager;
+import io.mirrorctl.dlm.Locks;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
 import java.io.IOException;
@@ -32,7 +34,9 @@ class ApiPagesTest {
           ClusterConfig.class,
           LocalMirror.class,
           Mirror.class,
-          LockManager.class);
+          LockManager.class,
+          Locks.class,
+          LockHandle.class);
 
   private static List<Path> packages() throws IOException {
     try (Stream<Path> all = Files.walk(Path.of(".."))) {

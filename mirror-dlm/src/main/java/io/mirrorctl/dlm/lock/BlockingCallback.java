@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * Called on the lockspace's loop when the mode a lock holds blocks another owner's request. Called
- * again for every request that wants more, and when the lock is granted while such a request is
- * already queued. May come late, once for several requests, or when the request is gone again;
- * never for a request of the lock itself. May make requests.
+ * Is notified when the mode of a lock blocks another owner's request, including a request that was
+ * queued before the grant. It is called again when a stronger mode is requested. A call may be
+ * late, cover several requests, or refer to one that has been withdrawn. The callback may make lock
+ * requests.
  */
 @FunctionalInterface
 public interface BlockingCallback {

@@ -6,60 +6,62 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * This node's lock on one resource of a lockspace, from {@link Lockspace#lock}. It holds nothing
- * until its first {@link #convert} is granted; rests in NL, so that it is quickly had again; and is
- * gone with {@link #unlock}.
+ * This node's lock on one resource, obtained from {@link Lockspace#lock}. It holds nothing until
+ * its first {@link #convert} is granted. Convert it to NL to release it for later reuse, or call
+ * {@link #unlock} to discard it.
  *
- * <p>One request at a time: another one fails with {@link IllegalStateException} until the first
- * has its outcome. {@link #cancel} may come at any time.
- *
- * <p>Callable from any thread. Futures complete and callbacks run on the lockspace's loop; where
- * locks are kept ({@link Lockspace#keepLocks}), a future may be complete when it is returned.
+ * <p>Only one request may be in progress at a time; another one fails with {@link
+ * IllegalStateException}. All methods are thread-safe, and a future may already be complete when it
+ * is returned. {@code LockManager} describes the threads on which callbacks run.
  */
 public interface Lock {
-  /** Name of the resource. */
+  /** Returns the name of the resource. */
   String resource();
 
   /**
-   * The mode that is held. Stays what it was while a request for a stronger one waits; a weaker one
-   * counts as soon as it is asked for. Empty as soon as the lock is being unlocked, or this node
-   * leaves the lockspace. Empty also as soon as the node's lease is over, by its own clocks, as
-   * others may have the lock then: also in a program that was stopped and goes on. A renewal that
-   * comes in time brings the mode back. How long an answer may be relied upon is what is left of
-   * the lease: {@link io.mirrorctl.dlm.member.Lease#remaining()}.
+   * Returns the mode that is held. An upgrade takes effect when it is granted, and a downgrade when
+   * it is requested. The result is empty once the lock is being unlocked or the node leaves the
+   * lockspace, and while the node's lease is expired. It can be relied on for {@link
+   * io.mirrorctl.dlm.member.Lease#remaining()}.
    */
   Optional<LockMode> granted();
 
-  /** Asks for the mode: a new request if the lock holds nothing, a conversion otherwise. */
+  /** Requests a mode without options; see {@link #convert(LockRequest)}. */
   default CompletableFuture<LockOutcome> convert(LockMode mode) {
     return convert(LockRequest.to(mode));
   }
 
   /**
-   * Asks for the mode of the request; fails with {@link IllegalArgumentException} if it writes a
-   * value block where the DLM's table does not.
+   * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a
+   * value block in a conversion that does not permit it.
+   *
+   * <p>In a lockspace from {@code LockManager}, {@code cancel} and {@code orTimeout} on the
+   * returned future withdraw the request, and the next request may follow immediately. If the grant
+   * came first, the lock returns to its previous mode, or to NL if it had none, or to CR after a
+   * conversion between CW and PR. A downgrade always completes. A timeout of {@code get} or of a
+   * derived future withdraws nothing.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 
-  /** The same, with the outcome passed to a callback. */
+  /** Requests a mode, and passes the outcome to a callback. */
   void convert(LockRequest request, Consumer<LockOutcome> done);
 
   /**
-   * Takes back the request under way, or the run of which the lock is a part; its outcome is {@link
-   * LockOutcome.Cancelled}, or what it would have been if that came first. Without one: nothing.
+   * Cancels the request or {@linkplain Lockspace#run run} in progress, if there is one. Its outcome
+   * is {@link LockOutcome.Cancelled}, unless it completes first.
    */
   void cancel();
 
   /**
-   * Reads the value block as it is now, whatever this lock holds. Nothing but another lock that the
-   * caller holds keeps it from changing. Fails with {@link io.mirrorctl.dlm.store.StoreException}
-   * if the lock or this node's part in the lockspace is over first.
+   * Reads the current value block, regardless of this lock's mode. The future fails with {@link
+   * io.mirrorctl.dlm.store.StoreException} if the lock is unlocked or the node leaves the lockspace
+   * first.
    */
   CompletableFuture<ValueBlock> read();
 
-  /** Gives the lock up, whatever it holds. The lock cannot be used any more. */
+  /** Releases the lock, which cannot be used afterwards. */
   CompletableFuture<LockOutcome> unlock();
 
-  /** The same, writing the value block; the lock has to hold PW or EX. */
+  /** Writes the value block and releases the lock, which must be held in mode PW or EX. */
   CompletableFuture<LockOutcome> unlock(Bytes value);
 }

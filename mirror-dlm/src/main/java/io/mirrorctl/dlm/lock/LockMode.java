@@ -41,4 +41,9 @@ public enum LockMode {
   public boolean isCompatibleWith(LockMode other) {
     return (compatible & other.bit) != 0;
   }
+
+  /** Returns whether this mode excludes every mode that {@code other} excludes. */
+  public boolean includes(LockMode other) {
+    return (compatible & ~other.compatible) == 0;
+  }
 }

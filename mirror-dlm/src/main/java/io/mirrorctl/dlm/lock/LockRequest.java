@@ -5,20 +5,20 @@ import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 
 /**
- * What is asked of one lock: a mode, and what goes with it.
+ * A request for a lock mode, with its options.
  *
- * @param mode to be granted
- * @param value written with the grant; only for a conversion that writes by the DLM's table, which
- *     is one from PW or EX to anything but PW to EX, and so is always granted at once
- * @param note stands at this owner's entry until its next request and is read by the others with
- *     their grants; at most {@link #NOTE_BYTES}, empty for none
- * @param noQueue refused rather than queued if it cannot be granted at once
- * @param behind whether a conversion waits for those that were asked before it, also if it suits
- *     all that is held: else two readers that give way in turns would keep a writer out
+ * @param mode the requested mode
+ * @param value the value block to write. It is permitted only in conversions from PW or EX, except
+ *     from PW to EX; these are always granted immediately.
+ * @param note up to {@link #NOTE_BYTES} bytes that other owners receive with their grants, until
+ *     this owner's next request
+ * @param noQueue whether the request is refused if it cannot be granted immediately
+ * @param behind whether a conversion waits for earlier ones even if it is compatible with all
+ *     holders, which prevents readers from starving a writer
  */
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {
-  /** The most bytes a note may have. */
+  /** The maximum size of a note. */
   public static final int NOTE_BYTES = 40;
 
   public LockRequest {
@@ -33,32 +33,32 @@ public record LockRequest(
         note.size());
   }
 
-  /** Passes conversions that wait, if it can. */
+  /** Creates a request that may overtake waiting conversions. */
   public LockRequest(LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue) {
     this(mode, value, note, noQueue, false);
   }
 
-  /** The mode and no more. */
+  /** Returns a request without options. */
   public static LockRequest to(LockMode mode) {
     return new LockRequest(mode, Optional.empty(), Bytes.EMPTY, false);
   }
 
-  /** The same, writing this value block. */
+  /** Returns a copy that writes a value block of exactly 64 bytes. */
   public LockRequest writing(Bytes written) {
     return new LockRequest(mode, Optional.of(written), note, noQueue, behind);
   }
 
-  /** The same, leaving this note for the other owners. */
+  /** Returns a copy that leaves a note for the other owners. */
   public LockRequest noting(Bytes left) {
     return new LockRequest(mode, value, left, noQueue, behind);
   }
 
-  /** The same, refused rather than queued: the DLM's NOQUEUE. */
+  /** Returns a copy that is refused instead of queued, like the DLM's NOQUEUE. */
   public LockRequest orBusy() {
     return new LockRequest(mode, value, note, true, behind);
   }
 
-  /** The same, queued after all waiting conversions: the DLM's QUECVT. */
+  /** Returns a copy that queues behind all waiting conversions, like the DLM's QUECVT. */
   public LockRequest behindOthers() {
     return new LockRequest(mode, value, note, noQueue, true);
   }

@@ -9,17 +9,18 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * This node's part in a lockspace: a set of lock resources that several nodes share, with the modes
- * and rules of the Linux DLM.
+ * This node's membership in a lockspace: a set of lock resources that several nodes share, with the
+ * modes and rules of the Linux DLM.
  *
- * <p>Callable from any thread. Futures complete and callbacks run on the loop.
+ * <p>All methods are thread-safe. In a lockspace from {@link #join}, futures complete and callbacks
+ * run on the node's loop. A lockspace from {@code LockManager} uses callback threads.
  *
- * <p>Failure: while the connection to the store is lost, requests wait; what is held stays held, by
- * the rules of the lease, which is membership's affair. When the session is lost or this
- * incarnation is overturned everything under way ends in {@link LockOutcome.Halted}.
+ * <p>While the store is unreachable, requests wait, and locks remain held until the lease expires.
+ * If the session is lost or the node is ejected, all pending requests end with {@link
+ * LockOutcome.Halted}.
  */
 public interface Lockspace {
-  /** What a lockspace needs of its node; all of one session and one incarnation. */
+  /** The services that a lockspace needs, which all belong to one session and incarnation. */
   record Node(Store store, Loop loop, Env env, Standing standing) {}
 
   /** How a member leaves. */
@@ -31,11 +32,10 @@ public interface Lockspace {
   }
 
   /**
-   * Joins the lockspace, the lowest free slot becoming this node's; the first one makes it. Members
-   * that died while nobody was there are purged first. An incarnation is in a lockspace once: to be
-   * called again only when {@link #isOver} is true.
+   * Joins the lockspace in its lowest free slot, and creates it if necessary. Dead members are
+   * purged first. An incarnation may join again only after {@link #isOver} returns true.
    *
-   * @param name letters, digits and {@code . _ : -}, at most 64
+   * @param name up to 64 letters, digits and {@code . _ : -}
    */
   static CompletableFuture<JoinOutcome> join(
       Node node, String name, LockspaceSettings settings, LockspaceListener listener) {
@@ -47,57 +47,55 @@ public interface Lockspace {
   /** This node's slot. */
   int slot();
 
-  /** Whether this node's part in it is over: the lockspace was left, or has halted. */
+  /** Returns whether this node has left the lockspace or halted. */
   default boolean isOver() {
     throw new UnsupportedOperationException();
   }
 
-  /** Its members, as this node last read them. */
+  /** Returns the members as this node last read them. */
   LockspaceView view();
 
   /**
-   * Complete when {@link #view} shows all that had happened when this was called, also what only
-   * other nodes had heard of; or when this node's part in it is over.
+   * Completes when {@link #view} includes all changes before this call, or when this node is no
+   * longer a member.
    */
   default CompletableFuture<Void> catchUp() {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }
 
-  /** A lock that has no blocking callback: costs a watch only while it waits, or was waited for. */
+  /** Creates a lock without a blocking callback, which needs a watch only under contention. */
   Lock lock(String resource);
 
   /**
-   * A lock on the resource; holds nothing yet and costs nothing until its first request.
+   * Creates a lock, which holds nothing until its first request.
    *
-   * @param resource letters, digits and {@code . _ : -}, at most 64
-   * @throws IllegalStateException if this node has a lock on it already
+   * @param resource up to 64 letters, digits and {@code . _ : -}
+   * @throws IllegalStateException if this node already has a lock on the resource
    */
   Lock lock(String resource, BlockingCallback blocking);
 
   /**
-   * Makes requests of several locks, each after the one before it was granted, in as few commits as
-   * can be: all that can be granted at once are one commit, and in the same commit the first that
-   * must wait is queued; the rest follow when it is granted. More than 32 steps are several
-   * commits. A lock may have several steps. Ends with the first step that is not granted; what was
-   * granted before stays.
+   * Submits several requests in order, each after the previous one is granted. Up to 32 steps share
+   * a commit, and a lock may appear in several steps. The run ends at the first step that is not
+   * granted, and earlier grants remain.
    *
-   * <p>{@link Lock#cancel} of any of the locks ends the run. A step that is not as it should be, as
-   * of a lock that has a request under way, fails the future with {@link IllegalStateException} or
-   * {@link IllegalArgumentException}, and nothing is done.
+   * <p>{@link Lock#cancel} on any of the locks ends the run. Cancelling the future also undoes
+   * earlier upgrades, as in {@link Lock#convert(LockRequest)}. If any step is invalid, the future
+   * fails with {@link IllegalStateException} or {@link IllegalArgumentException}, and nothing
+   * changes.
    */
   CompletableFuture<RunOutcome> run(List<Step> steps);
 
-  /** Gives up all locks, then the slot. Requests under way end in {@link LockOutcome.Left}. */
+  /** Releases all locks and the slot. Pending requests end with {@link LockOutcome.Left}. */
   CompletableFuture<LeaveOutcome> leave(Leaving how);
 
   /**
-   * Makes a slot that waits for a takeover free and, in the same commit, the value blocks of the
-   * resources zero and valid. Done also if the slot waits no more for that takeover.
+   * Frees a slot that awaits a takeover, and resets value blocks in the same commit. The call also
+   * succeeds if that takeover has already been completed.
    *
-   * @param generation in which the slot's last member went, as {@link LockspaceListener#slot} or
-   *     {@link SlotState.NeedsTakeover} reports it: a slot that somebody else made free, and that
-   *     was given out and lost again since, is left alone
-   * @param zeroed at most 32
+   * @param generation identifies the takeover, as reported by {@link LockspaceListener#slot} or
+   *     {@link SlotState.NeedsTakeover}
+   * @param zeroed up to 32 resources whose value blocks become zero and valid
    */
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
 
@@ -122,33 +120,27 @@ public interface Lockspace {
   }
 
   /**
-   * From now on this node removes what is stored about resources that nobody has a lock on, and
-   * whose value block was never written or is zero again: some time after their last lock, many at
-   * once, and before it leaves. To the next lock such a resource is as it was.
+   * Enables the background deletion of records that have no owners and a zero value block. The
+   * deletion does not affect later locks on these resources.
    */
   default void removeUnused() {}
 
   /**
-   * From now on a lock that this node gives up and takes again by {@link Lock#convert}, nobody else
-   * having had it in between, may stay with the node: to be taken and given up without a commit,
-   * until another node asks for it or it was not taken for a while. To the other nodes it is held
-   * in EX all the time: should the node die meanwhile, the value block is not valid.
+   * Allows this node to retain a lock that it repeatedly converts between EX and NL. These
+   * conversions then need no commit, until another node requests the lock or it becomes idle. Other
+   * nodes see a retained lock as held in EX, so its value block becomes invalid if this node dies.
    *
-   * <p>Only locks whose value block is zero and that have no notes are kept. A grant reports the
-   * notes as this node last saw them.
+   * <p>Only locks with a zero value block and no notes are retained.
    */
   default void keepLocks() {}
 
-  /**
-   * To be called when {@link Standing#view} has changed, or {@link Standing#end} has: whatever
-   * still waits ends then.
-   */
+  /** Must be called when {@link Standing#view} or {@link Standing#end} has changed. */
   void nodesGone();
 
   /** Reads the holders and waiters; fails with a {@code StoreException} when the session ends. */
   CompletableFuture<LockTable> table();
 
-  /** The same of one resource alone; without it if there is no record of it. */
+  /** Reads the holders and waiters of one resource. The table is empty if it has no record. */
   default CompletableFuture<LockTable> table(String resource) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }

@@ -1,21 +1,18 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * Notified on the lockspace's loop when members join or go. Every member gets the same events in
- * the same order, from the generation in which it joined. Between {@link #prep} and {@link #done}
- * no grant and no blocking callback is delivered. Requests may be made at any time; those made
- * before {@link #done} wait for it.
+ * Is notified when members join or leave a lockspace. Every member receives the same events in the
+ * same order, starting with the generation in which it joined. Between {@link #prep} and {@link
+ * #done}, no grants or blocking callbacks are delivered, and new requests wait.
  *
- * <p>Source of the order: the DLM's {@code dlm_lockspace_ops}.
+ * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */
 public interface LockspaceListener {
   /**
-   * Whether the slots of members that died are work for somebody: they are given out again only
-   * after {@link Lockspace#takenOver} then. If not, a node that finds no free slot as it joins gets
-   * the one that has waited longest. Asked once, at the join.
-   *
-   * <p>A listener that is notified of such slots is assumed to take them over: this returns true if
-   * {@link #slot} is overridden.
+   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
+   * called. Otherwise, a joining node that finds no free slot reuses the oldest of them. This
+   * method is called once, during the join. By default it returns true if {@link #slot} is
+   * overridden.
    */
   default boolean takesOver() {
     try {
@@ -27,20 +24,20 @@ public interface LockspaceListener {
   }
 
   /**
-   * Members died; lock activity stands still.
+   * Reports that members have died and that lock activity is suspended.
    *
-   * @param generation that {@link #done} will report
+   * @param generation the generation that {@link #done} will report
    */
   default void prep(long generation) {}
 
   /**
-   * A member died, its locks are purged, its slot waits for a takeover; once for each that died.
-   * Not called for a member that left. A listener that overrides this calls {@link
-   * Lockspace#takenOver}, or declares through {@link #takesOver} that nobody does.
+   * Reports that the locks of a dead member have been purged and that its slot awaits a takeover. A
+   * listener that overrides this method must call {@link Lockspace#takenOver}, or return false from
+   * {@link #takesOver}.
    */
   default void slot(int slot, int node, long generation) {}
 
-  /** Lock activity goes on. */
+  /** Reports that lock activity has resumed. */
   default void done(long generation) {}
 
   /** A node joined. */
@@ -57,8 +54,8 @@ public interface LockspaceListener {
   default void freed(int slot, long generation) {}
 
   /**
-   * This node's part in the lockspace is over, not by {@link Lockspace#leave}: the session is lost,
-   * the incarnation overturned, or the store holds what it should not. The last callback.
+   * Reports that this node has lost its session, was ejected, or found an invalid record. This is
+   * the last callback.
    */
   default void halted(String reason) {}
 }

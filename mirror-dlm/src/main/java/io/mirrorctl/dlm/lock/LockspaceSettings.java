@@ -6,17 +6,17 @@ import java.nio.charset.StandardCharsets;
 import java.util.Map;
 
 /**
- * What all members of a lockspace have to agree upon; fixed by the first one.
+ * The settings that all members of a lockspace must share. The first member determines them.
  *
- * @param slots how many members it may have, those whose slot waits for a takeover counted
- * @param parameters what else must be the same on every member, by name; at most {@link
- *     #MAX_PARAMETERS}, each name and text at most {@link #MAX_TEXT_BYTES} in UTF-8
+ * @param slots the maximum number of members, including slots that await a takeover
+ * @param parameters up to {@link #MAX_PARAMETERS} further settings; each name and value has at most
+ *     {@link #MAX_TEXT_BYTES} bytes in UTF-8
  */
 public record LockspaceSettings(int slots, Map<String, String> parameters) {
-  /** The most slots a lockspace may have: as many as a clustered bitmap. */
+  /** The maximum number of slots, which equals that of a clustered bitmap. */
   public static final int MAX_SLOTS = 256;
 
-  /** The most parameters a lockspace may have. */
+  /** The maximum number of parameters. */
   public static final int MAX_PARAMETERS = 64;
 
   /** The longest name or text of a parameter, in bytes. */

@@ -4,20 +4,20 @@ import com.google.common.base.Preconditions;
 import io.mirrorctl.dlm.store.Bytes;
 
 /**
- * The 64 bytes that live with a lock resource.
+ * The 64 bytes that are stored with a lock resource.
  *
- * <p>A resource begins with zeroes. They become not valid when an owner that held PW or EX dies,
- * and valid again with the next write; the content is then what the last write left, and nothing
- * says whether the dead owner had meant to change it (invariant I7).
+ * <p>The block initially contains zeroes. It becomes invalid when an owner dies in mode PW or EX,
+ * and valid again with the next write. An invalid block retains the content of the last write
+ * (invariant I7).
  *
  * @param content exactly {@link #BYTES} bytes
- * @param valid whether the last holder of PW or EX lived to give it up
+ * @param valid false if an owner has died in mode PW or EX since the last write
  */
 public record ValueBlock(Bytes content, boolean valid) {
   /** Size of every value block, in bytes. */
   public static final int BYTES = 64;
 
-  /** What a resource begins with. */
+  /** The initial value of every resource. */
   public static final ValueBlock ZERO = new ValueBlock(Bytes.of(new byte[BYTES]), true);
 
   public ValueBlock {

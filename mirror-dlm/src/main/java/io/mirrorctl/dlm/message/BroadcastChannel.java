@@ -1,9 +1,12 @@
 package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.callback.CallbackProxies;
+import io.mirrorctl.dlm.callback.Callbacks;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
@@ -27,7 +30,8 @@ import java.util.function.Function;
  * the token as if nothing was half done, also if its slot needs takeover.
  *
  * <p>Callable from any thread; futures complete and the listener is called on the loop, which has
- * to be that of the lockspace.
+ * to be that of the lockspace. A channel that {@code LockManager} returns uses callback threads
+ * instead.
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
@@ -35,6 +39,7 @@ public final class BroadcastChannel implements LockspaceListener {
   private final Receiving receiving;
   private final MessageSender sending;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
+  private volatile Optional<Callbacks> callbacks = Optional.empty();
   private boolean closing;
   private boolean releasing;
 
@@ -83,7 +88,25 @@ public final class BroadcastChannel implements LockspaceListener {
 
   private Pending<Begun> begin(boolean joining) {
     var transaction = new OpenTransaction(sending, state, joining);
-    return pending(transaction, transaction.begun());
+    CompletableFuture<Begun> begun =
+        callbacks
+            .map(caller -> transaction.begun().thenApply(outcome -> relayed(outcome, caller)))
+            .orElse(transaction.begun());
+    return pending(transaction, begun);
+  }
+
+  private static Begun relayed(Begun begun, Callbacks caller) {
+    return begun instanceof Begun.Open(Transaction open)
+        ? new Begun.Open(CallbackProxies.service(Transaction.class, open, caller))
+        : begun;
+  }
+
+  /**
+   * Hands the channel to an application: from now on, futures complete outside the loop, and
+   * abandoning one withdraws its request. This method is not part of the public API.
+   */
+  public void relayThrough(Callbacks caller) {
+    callbacks = Optional.of(caller);
   }
 
   /**
@@ -102,7 +125,22 @@ public final class BroadcastChannel implements LockspaceListener {
     } else {
       state.onLoop(() -> sending.add(turn));
     }
-    return new Pending<>(outcome, () -> state.onLoop(() -> sending.cancel(turn)));
+    Runnable cancel = () -> state.onLoop(() -> sending.cancel(turn));
+    return new Pending<>(
+        callbacks
+            .map(caller -> caller.relay(outcome, () -> withdraw(cancel, outcome)))
+            .orElse(outcome),
+        cancel);
+  }
+
+  private static void withdraw(Runnable cancel, CompletableFuture<?> outcome) {
+    cancel.run();
+    var _ =
+        outcome.thenAccept(late -> {
+          if (late instanceof Begun.Open(Transaction abandoned)) {
+            var _ = abandoned.end();
+          }
+        });
   }
 
   /**
@@ -119,7 +157,7 @@ public final class BroadcastChannel implements LockspaceListener {
         changed();
       }
     });
-    return closed;
+    return callbacks.map(caller -> caller.relay(closed)).orElse(closed);
   }
 
   /** The resource by which this node hears of messages. */

@@ -12,7 +12,10 @@ public final class Pending<T> {
     this.cancel = cancel;
   }
 
-  /** What becomes of it; complete on the loop, never with an exception. */
+  /**
+   * Returns the outcome. On a channel from {@code LockManager}, cancelling this future or timing it
+   * out acts like {@link #cancel}, and ends a transaction that has begun in the meantime.
+   */
   public CompletableFuture<T> outcome() {
     return outcome;
   }

@@ -6,7 +6,8 @@ public sealed interface CommitResult {
   /**
    * All of it was done.
    *
-   * @param order number of the commit in the one order of all commits; rises
+   * @param order number of the commit in the one order of all commits; rises. It is 0 on a borrowed
+   *     ZooKeeper session, which does not report it
    */
   record Committed(long order) implements CommitResult {}
 

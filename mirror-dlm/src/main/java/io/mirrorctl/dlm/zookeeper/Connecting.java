@@ -84,7 +84,7 @@ final class Connecting {
               ? ZooDefs.Ids.CREATOR_ALL_ACL
               : ZooDefs.Ids.OPEN_ACL_UNSAFE;
       claim(connection, root, owner, diagnosis);
-      var store = new ZooKeeperStore(connection, connection.session(), root, owner, loop);
+      var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
       var _ = store.open().whenComplete(this::complete);
       opened = true;
       new EnsembleServers(configured, connection.session(), options, diagnosis).follow();
@@ -108,7 +108,7 @@ final class Connecting {
       throws StoreException, InterruptedException {
     try {
       tryWatch(connection, root);
-      root.claim(connection.curator(), owner);
+      root.claim(connection.curator(), _ -> owner);
     } catch (StoreException | InterruptedException | RuntimeException e) {
       throw e;
     } catch (KeeperException.NoAuthException e) {

@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Function;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.OpResult;
@@ -25,7 +26,8 @@ final class Parts {
    * <p>Servers that skip -1 themselves (ZOOKEEPER-4743) arrive at version 1 instead of 0. To the
    * writer, that looks like a concurrent change that stored the same data.
    */
-  static List<org.apache.zookeeper.Op> toZooKeeper(List<Op> ops, Root root, List<ACL> owner) {
+  static List<org.apache.zookeeper.Op> toZooKeeper(
+      List<Op> ops, Root root, Function<String, List<ACL>> owner) {
     List<org.apache.zookeeper.Op> parts = new ArrayList<>();
     ops.forEach(op -> parts.add(toZooKeeper(op, root.znode(op.path()), owner)));
     for (Op op : ops) {
@@ -46,14 +48,15 @@ final class Parts {
         org.apache.zookeeper.Op.check(znode, 0));
   }
 
-  private static org.apache.zookeeper.Op toZooKeeper(Op op, String znode, List<ACL> owner) {
+  private static org.apache.zookeeper.Op toZooKeeper(
+      Op op, String znode, Function<String, List<ACL>> owner) {
     return switch (op) {
       case Op.Check check -> org.apache.zookeeper.Op.check(znode, check.version());
       case Op.Create create ->
           org.apache.zookeeper.Op.create(
               znode,
               create.data().toArray(),
-              owner,
+              owner.apply(znode),
               switch (create.life()) {
                 case PERSISTENT -> CreateMode.PERSISTENT;
                 case EPHEMERAL -> CreateMode.EPHEMERAL;

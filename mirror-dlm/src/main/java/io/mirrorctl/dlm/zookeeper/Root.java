@@ -5,6 +5,7 @@ import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StorePath;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
+import java.util.function.Function;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException;
@@ -31,7 +32,7 @@ record Root(String path) {
    *
    * @throws StoreException if it belongs to somebody else
    */
-  void claim(CuratorFramework curator, List<ACL> owner) throws Exception {
+  void claim(CuratorFramework curator, Function<String, List<ACL>> owner) throws Exception {
     byte[] mark = MARK.getBytes(StandardCharsets.UTF_8);
     while (true) {
       curator.sync().forPath(path);
@@ -57,7 +58,8 @@ record Root(String path) {
   }
 
   /** What is above it may be closed to us where it exists, so it is not touched unless missing. */
-  private static void make(CuratorFramework curator, String znode, List<ACL> owner, byte[] data)
+  private static void make(
+      CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)
       throws Exception {
     try {
       create(curator, znode, owner, data);
@@ -75,9 +77,14 @@ record Root(String path) {
     }
   }
 
-  private static void create(CuratorFramework curator, String znode, List<ACL> owner, byte[] data)
+  private static void create(
+      CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)
       throws Exception {
-    curator.create().withMode(CreateMode.PERSISTENT).withACL(owner).forPath(znode, data);
+    curator
+        .create()
+        .withMode(CreateMode.PERSISTENT)
+        .withACL(owner.apply(znode))
+        .forPath(znode, data);
   }
 
   private void recognize(String data) throws StoreException {

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -12,10 +13,14 @@ import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.RetryUntilElapsed;
 import org.apache.curator.utils.ZookeeperFactory;
+import org.apache.zookeeper.AddWatchMode;
+import org.apache.zookeeper.AsyncCallback.VoidCallback;
 import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.Op;
 import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.Watcher.Event.KeeperState;
+import org.apache.zookeeper.Watcher.WatcherType;
 import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.client.ZKClientConfig;
 
@@ -25,7 +30,7 @@ import org.apache.zookeeper.client.ZKClientConfig;
  * the user, and a session of which nothing was heard for too long; the end of the session is
  * reported only to us.
  */
-final class SessionClient {
+final class SessionClient implements SessionHandle {
   private static final int RETRY_PAUSE_MILLIS = 200;
   private static final int CLOSE_WAIT_MILLIS = 1000;
 
@@ -127,7 +132,8 @@ final class SessionClient {
     }
   }
 
-  String servers() {
+  @Override
+  public String servers() {
     return servers;
   }
 
@@ -151,14 +157,16 @@ final class SessionClient {
     }
   }
 
-  synchronized OneSession session() {
+  @Override
+  public synchronized OneSession session() {
     return session;
   }
 
   /**
    * From now on the listener is notified of session events, also if the session has already ended.
    */
-  void tellTo(Consumer<WatchedEvent> events) {
+  @Override
+  public void tellTo(Consumer<WatchedEvent> events) {
     boolean late;
     synchronized (this) {
       listener = events;
@@ -170,7 +178,8 @@ final class SessionClient {
   }
 
   /** Ends the session on a thread of its own, which keeps the process alive until it is done. */
-  void close() {
+  @Override
+  public void close() {
     synchronized (this) {
       if (closing) {
         return;
@@ -189,7 +198,23 @@ final class SessionClient {
         });
   }
 
-  CompletableFuture<Void> closed() {
+  @Override
+  public CompletableFuture<Void> closed() {
     return closed;
+  }
+
+  @Override
+  public void commit(List<Op> parts, OneSession.Answer answer) {
+    session().commit(parts, answer);
+  }
+
+  @Override
+  public void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered) {
+    session().addWatch(znode, watcher, mode, answered, null);
+  }
+
+  @Override
+  public void removeWatches(String znode) {
+    session().removeAllWatches(znode, WatcherType.Any, true, (_, _, _) -> {}, null);
   }
 }

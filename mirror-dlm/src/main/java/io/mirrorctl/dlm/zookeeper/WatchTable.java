@@ -13,8 +13,6 @@ import org.apache.zookeeper.AddWatchMode;
 import org.apache.zookeeper.AsyncCallback.VoidCallback;
 import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
-import org.apache.zookeeper.Watcher.WatcherType;
-import org.apache.zookeeper.ZooKeeper;
 
 /**
  * The watches of a session. The servers keep one for each path and depth, however many ask for it:
@@ -41,12 +39,12 @@ final class WatchTable {
     }
   }
 
-  private final ZooKeeper session;
+  private final SessionHandle session;
   private final Root root;
   private final Loop loop;
   private final Map<Key, Shared> shared = new HashMap<>();
 
-  WatchTable(ZooKeeper session, Root root, Loop loop) {
+  WatchTable(SessionHandle session, Root root, Loop loop) {
     this.session = session;
     this.root = root;
     this.loop = loop;
@@ -64,7 +62,7 @@ final class WatchTable {
           case ENTRY -> AddWatchMode.PERSISTENT;
           case SUBTREE -> AddWatchMode.PERSISTENT_RECURSIVE;
         };
-    session.addWatch(root.znode(path), shared.get(new Key(path, depth)), mode, answered, null);
+    session.addWatch(root.znode(path), shared.get(new Key(path, depth)), mode, answered);
   }
 
   /**
@@ -77,7 +75,7 @@ final class WatchTable {
     if (watch != null && watch.listeners.remove(listener) && watch.listeners.isEmpty()) {
       shared.remove(key);
       if (shared.keySet().stream().noneMatch(other -> other.path.equals(path))) {
-        session.removeAllWatches(root.znode(path), WatcherType.Any, true, (_, _, _) -> {}, null);
+        session.removeWatches(root.znode(path));
       }
     }
   }

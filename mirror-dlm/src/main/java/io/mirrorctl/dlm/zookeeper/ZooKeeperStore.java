@@ -28,12 +28,14 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.OpResult;
 import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher.Event.EventType;
+import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
@@ -73,10 +75,10 @@ public final class ZooKeeperStore implements Store {
   /** Overloaded servers are left alone for one of them. */
   private static final int PAUSES_IN_A_SESSION = 20;
 
-  private final SessionClient connection;
-  private final OneSession session;
+  private final SessionHandle connection;
+  private final ZooKeeper session;
   private final Root root;
-  private final List<ACL> owner;
+  private final Function<String, List<ACL>> owner;
   private final Loop loop;
   private final WatchTable watches;
   private final CompletableFuture<ZooKeeperStore> opened = new CompletableFuture<>();
@@ -106,13 +108,13 @@ public final class ZooKeeperStore implements Store {
   }
 
   ZooKeeperStore(
-      SessionClient connection, OneSession session, Root root, List<ACL> owner, Loop loop) {
+      SessionHandle connection, Root root, Function<String, List<ACL>> owner, Loop loop) {
     this.connection = connection;
-    this.session = session;
+    this.session = connection.session();
     this.root = root;
     this.owner = owner;
     this.loop = loop;
-    this.watches = new WatchTable(session, root, loop);
+    this.watches = new WatchTable(connection, root, loop);
   }
 
   /** Complete, on the loop, once the servers have answered a first commit. */
@@ -133,7 +135,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /** For tests that have the servers end it. */
-  OneSession session() {
+  ZooKeeper session() {
     return session;
   }
 
@@ -176,7 +178,7 @@ public final class ZooKeeperStore implements Store {
 
   /** Another program has left the znode at version -1, which no commit could check. */
   private void advanceAndRead(String znode, byte[] data, Asked<Optional<Entry>> asked) {
-    session.commit(
+    connection.commit(
         Parts.advanceToZero(znode, data),
         (code, _, _) -> {
           switch (Code.get(code)) {
@@ -272,7 +274,7 @@ public final class ZooKeeperStore implements Store {
         case SUSPENDED -> asked.fail(unknown(asked.what));
         case CONNECTED -> {
           commits.add(asked);
-          session.commit(
+          connection.commit(
               Parts.toZooKeeper(parts, root, owner),
               (code, zxid, results) -> committed(asked, code, zxid, results));
         }
@@ -406,7 +408,7 @@ public final class ZooKeeperStore implements Store {
     if (state == State.SUSPENDED) {
       int number = ++lastCheck;
       var check = org.apache.zookeeper.Op.check(root.path(), -1);
-      session.commit(
+      connection.commit(
           List.of(check),
           (code, _, results) ->
               loop.execute(() -> {

@@ -64,6 +64,7 @@ public final class LockBench {
         rounds, ManagementFactory.getOperatingSystemMXBean().getSystemLoadAverage());
     locks();
     new KeptLocksBench(ensemble, out).print();
+    new RecipesBench().print(ensemble, out);
     heading("Broadcasts");
     for (int receivers : RECEIVERS) {
       broadcast(receivers, false);

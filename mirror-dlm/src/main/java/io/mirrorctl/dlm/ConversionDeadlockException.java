@@ -1,0 +1,18 @@
+package io.mirrorctl.dlm;
+
+import io.mirrorctl.dlm.lock.LockMode;
+import java.io.IOException;
+
+/**
+ * Thrown when a conversion would have to wait behind a request that is itself waiting for the
+ * converting handle, as when two readers both upgrade. The handle keeps its mode.
+ */
+public final class ConversionDeadlockException extends IOException {
+  private static final long serialVersionUID = 1;
+
+  ConversionDeadlockException(String name, LockMode mode) {
+    super(
+        "converting lock %s to %s would deadlock, because an earlier request is waiting for this handle; close the handle and call Locks.acquire with the new mode"
+            .formatted(name, mode));
+  }
+}

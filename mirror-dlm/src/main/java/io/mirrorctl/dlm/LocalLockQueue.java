@@ -1,0 +1,400 @@
+package io.mirrorctl.dlm;
+
+import static com.google.common.base.Preconditions.checkState;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.Grant;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.store.Bytes;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Deque;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The holders of one lock name within a process, and the requests that wait for it.
+ *
+ * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
+ * the mode of the {@link NodeLock} includes the mode of each of them. After every event, {@link
+ * #advance} first releases whatever no holder needs and then submits the next request. A grant that
+ * arrives after its request was withdrawn is therefore released like any other surplus.
+ *
+ * <p>A new request queues behind other processes even if this process already has a sufficient
+ * mode, so that its threads cannot starve them.
+ *
+ * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs
+ * application code.
+ */
+final class LocalLockQueue {
+  private static final Duration DEFERRAL = Duration.ofMillis(100);
+
+  private final String name;
+  private final NodeLock node;
+  private final Loop loop;
+  private final Env env;
+  private final Set<LockHandle> holders = new HashSet<>();
+
+  /** Conversions, value updates and NL requests, which overtake the waiting requests. */
+  private final Deque<LocalRequest> priority = new ArrayDeque<>();
+
+  private final Deque<LocalRequest> waiting = new ArrayDeque<>();
+  private final ReadRetention retention = new ReadRetention();
+  private CompletableFuture<Void> settled = CompletableFuture.completedFuture(null);
+  private LockMode nodeMode = LockMode.NL;
+  private @Nullable CompletableFuture<LockOutcome> operation;
+
+  /** What the operation in progress requests, or null if it is a release or has been cancelled. */
+  private @Nullable LockRequest submitted;
+
+  /**
+   * A request that cannot be queued until the node's mode changes, because another process waits
+   * for that.
+   */
+  private @Nullable LockRequest deferred;
+
+  private long acquisitions;
+  private long acquisitionsAtLastEviction;
+  private boolean advancing;
+  private boolean ended;
+
+  LocalLockQueue(String name, NodeLock node, Loop loop, Env env) {
+    this.name = name;
+    this.node = node;
+    this.loop = loop;
+    this.env = env;
+  }
+
+  /** Queues the first request of a handle. Returns false if this queue is no longer in use. */
+  synchronized boolean offer(LocalRequest request) {
+    if (ended) {
+      return false;
+    }
+    acquisitions++;
+    retention.requested(request.mode, env.millis());
+    (request.mode == LockMode.NL ? priority : waiting).add(request);
+    advance();
+    return true;
+  }
+
+  /** Queues a holder's conversion or value update. */
+  synchronized void change(LocalRequest request) throws LockLostException {
+    LockHandle handle = request.handle;
+    handle.checkHeld();
+    checkState(
+        requests().stream().noneMatch(other -> other.handle == handle),
+        "another call on this handle of lock %s is in progress",
+        name);
+    retention.drop();
+    if (request.value == null && handle.mode().includes(request.mode)) {
+      handle.downgraded(request.mode);
+      request.granted.complete(true);
+    } else if (priority.stream()
+        .anyMatch(other -> blocks(handle, other) && blocks(other.handle, request))) {
+      fail(request, new ConversionDeadlockException(name, request.mode));
+    } else if (request.value != null) {
+      priority.addFirst(request);
+    } else {
+      (handle.mode() == LockMode.NL ? waiting : priority).add(request);
+    }
+    advance();
+  }
+
+  synchronized CompletableFuture<Void> release(LockHandle handle) {
+    holders.remove(handle);
+    for (LocalRequest request : requests()) {
+      if (request.handle == handle) {
+        fail(request, new IllegalStateException("the handle of lock %s is closed".formatted(name)));
+      }
+    }
+    advance();
+    return settled;
+  }
+
+  /** Removes a request. Returns false if it already has an outcome. */
+  synchronized boolean withdraw(LocalRequest request) {
+    boolean withdrawn = finish(request, false);
+    advance();
+    return withdrawn;
+  }
+
+  /** Withdraws a request whose timeout has passed, unless the lock may turn out to be free. */
+  synchronized void expire(LocalRequest request) {
+    request.expired = true;
+    advance();
+  }
+
+  /** Completes when the releases and withdrawals so far are visible to other processes. */
+  synchronized CompletableFuture<Void> settled() {
+    return settled;
+  }
+
+  synchronized boolean conflictsLocally(LocalRequest request) {
+    return holders.stream().anyMatch(holder -> blocks(holder, request));
+  }
+
+  /**
+   * Notifies the holders of a loss. They continue to exclude other threads until they are closed.
+   */
+  synchronized void loseHolders(String reason) {
+    holders.forEach(holder -> holder.lose(reason));
+    for (LocalRequest request : requests()) {
+      if (holders.contains(request.handle)) {
+        fail(request, new LockLostException(name, reason));
+      }
+    }
+    advance();
+  }
+
+  synchronized void end(String reason) {
+    ended = true;
+    holders.forEach(holder -> holder.lose(reason));
+    requests().forEach(request -> fail(request, new LockLostException(name, reason)));
+    settled.complete(null);
+  }
+
+  /**
+   * Unlocks a name that was not used since the last call. Returns whether the queue can be
+   * discarded.
+   */
+  synchronized boolean retireIfIdle() {
+    if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
+      if (node.isOpen()) {
+        retention.drop();
+        start(node.unlock(), null);
+      } else {
+        ended = true;
+      }
+    }
+    acquisitionsAtLastEviction = acquisitions;
+    return ended;
+  }
+
+  private boolean isUnused() {
+    return holders.isEmpty() && priority.isEmpty() && waiting.isEmpty();
+  }
+
+  private void advance() {
+    if (advancing) {
+      return; // An operation completed immediately, and the loop below continues.
+    }
+    advancing = true;
+    try {
+      boolean progress = true;
+      while (progress && !ended) {
+        progress = step();
+      }
+    } finally {
+      advancing = false;
+    }
+    if (!ended && operation != null && submitted == null && settled.isDone()) {
+      settled = new CompletableFuture<>();
+    }
+  }
+
+  /** Takes one step, and returns whether another one may be possible. */
+  private boolean step() {
+    withdrawExpired();
+    LockMode needed = neededMode();
+    LocalRequest next = next();
+    LockRequest wanted = next == null ? null : translate(next);
+    if (operation != null) {
+      if (submitted != null && (needed != nodeMode || !submitted.equals(wanted))) {
+        submitted = null;
+        node.cancel(operation);
+      }
+      return false;
+    }
+    if (acquisitions == 1 && isUnused() && node.isOpen()) {
+      start(node.unlock(), null); // This saves a commit for a name that is used only once.
+      return true;
+    }
+    if (needed != nodeMode) {
+      start(node.convert(LockRequest.to(needed)), null);
+      return true;
+    }
+    settled.complete(null);
+    if (next == null || wanted.equals(deferred)) {
+      return false;
+    }
+    Grant retained = retention.grant();
+    if (retained != null && next.mode == LockMode.PR) {
+      admit(next, retained);
+    } else if (retained != null) {
+      retention.drop();
+    } else {
+      start(node.convert(wanted), wanted);
+    }
+    return true;
+  }
+
+  /**
+   * Withdraws expired requests that would have to wait for a local holder or an earlier request.
+   */
+  private void withdrawExpired() {
+    boolean behindWaiter = false;
+    for (LocalRequest request : requests()) {
+      if (request.expired && (behindWaiter || conflictsLocally(request))) {
+        finish(request, false);
+      }
+      behindWaiter |= !request.expired;
+    }
+  }
+
+  private LockMode neededMode() {
+    LockMode needed = retention.grant() == null ? LockMode.NL : LockMode.PR;
+    for (LockHandle holder : holders) {
+      needed = covering(needed, holder.mode());
+    }
+    return needed;
+  }
+
+  /** Returns the request to serve next, or null if there is none or it waits for a local holder. */
+  private @Nullable LocalRequest next() {
+    for (LocalRequest request : priority) {
+      if (!conflictsLocally(request)) {
+        return request;
+      }
+    }
+    LocalRequest first = waiting.peek();
+    return first != null && priority.isEmpty() && !conflictsLocally(first) ? first : null;
+  }
+
+  /** The requested mode includes the current one, so a late grant can always be undone. */
+  private LockRequest translate(LocalRequest request) {
+    return new LockRequest(
+        covering(nodeMode, request.mode),
+        Optional.ofNullable(request.value),
+        Bytes.EMPTY,
+        request.expired,
+        !priority.contains(request));
+  }
+
+  private void start(CompletableFuture<LockOutcome> started, @Nullable LockRequest request) {
+    operation = started;
+    submitted = request;
+    var _ =
+        started.whenComplete((outcome, failure) ->
+            completed(
+                request, failure == null ? outcome : new LockOutcome.Halted(failure.toString())));
+  }
+
+  private synchronized void completed(@Nullable LockRequest request, LockOutcome outcome) {
+    operation = null;
+    submitted = null;
+    retention.replied(env.millis());
+    LocalRequest next = next();
+    boolean answersNext =
+        next != null && request != null && translate(next).orBusy().equals(request.orBusy());
+    switch (outcome) {
+      case LockOutcome.Granted(Grant grant) -> {
+        nodeMode = grant.mode();
+        deferred = null;
+        if (answersNext) {
+          admitBatch(next, grant);
+        }
+      }
+      case LockOutcome.Released _ -> nodeMode = LockMode.NL;
+      case LockOutcome.Busy _ -> {
+        if (answersNext && next.expired) {
+          finish(next, false);
+        }
+      }
+      case LockOutcome.Deadlock _ -> {
+        if (answersNext && next.handle.mode() == nodeMode) {
+          fail(next, new ConversionDeadlockException(name, next.mode));
+        } else {
+          defer(request);
+        }
+      }
+      case LockOutcome.Cancelled _ -> {}
+      case LockOutcome.Left _ -> end("the Locks instance was closed");
+      case LockOutcome.Halted(String reason) -> end(reason);
+    }
+    advance();
+  }
+
+  /** Retries periodically as well, because the other process may withdraw its request. */
+  private void defer(LockRequest request) {
+    deferred = request;
+    later(DEFERRAL, () -> deferred = null);
+  }
+
+  /** Admits a request, and the compatible new requests that are queued directly behind it. */
+  private void admitBatch(LocalRequest first, Grant grant) {
+    boolean waitedItsTurn = !priority.contains(first);
+    admit(first, grant);
+    if (waitedItsTurn) {
+      for (LocalRequest next = next();
+          next != null && nodeMode.includes(next.mode);
+          next = next()) {
+        admit(next, grant);
+      }
+      if (retention.retain(grant)) {
+        later(ReadRetention.DURATION, retention::drop);
+      }
+    }
+  }
+
+  private void admit(LocalRequest request, Grant grant) {
+    LockHandle handle = request.handle;
+    handle.granted(
+        request.mode,
+        request.value == null ? grant.version() : handle.fencingToken(),
+        grant.value());
+    holders.add(handle);
+    finish(request, true);
+  }
+
+  private void later(Duration delay, Runnable change) {
+    loop.after(
+        delay,
+        () -> {
+          synchronized (this) {
+            change.run();
+            advance();
+          }
+        });
+  }
+
+  private boolean finish(LocalRequest request, boolean granted) {
+    remove(request);
+    return request.granted.complete(granted);
+  }
+
+  private void fail(LocalRequest request, Exception failure) {
+    remove(request);
+    request.granted.completeExceptionally(failure);
+  }
+
+  private void remove(LocalRequest request) {
+    priority.remove(request);
+    waiting.remove(request);
+  }
+
+  private List<LocalRequest> requests() {
+    List<LocalRequest> all = new ArrayList<>(priority);
+    all.addAll(waiting);
+    return all;
+  }
+
+  private static boolean blocks(LockHandle holder, LocalRequest request) {
+    return holder != request.handle && !holder.mode().isCompatibleWith(request.mode);
+  }
+
+  /** Returns the weakest mode that includes both. Only CW and PR do not include one another. */
+  private static LockMode covering(LockMode first, LockMode second) {
+    if (first.includes(second)) {
+      return first;
+    }
+    return second.includes(first) ? second : LockMode.PW;
+  }
+}

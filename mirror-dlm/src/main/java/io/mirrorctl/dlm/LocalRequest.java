@@ -1,0 +1,78 @@
+package io.mirrorctl.dlm;
+
+import com.google.common.base.Throwables;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.store.Bytes;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.TimeoutException;
+import org.jspecify.annotations.Nullable;
+
+/** A thread's request to acquire a lock, convert it or set its value. */
+final class LocalRequest {
+  /** This gives another process time to return a read lock that it has only retained. */
+  private static final Duration MIN_REMOTE_WAIT = ReadRetention.DURATION.multipliedBy(3);
+
+  final LockHandle handle;
+  final LockMode mode;
+  final @Nullable Bytes value;
+
+  /** The queue completes this under its monitor: true for a grant, false for a withdrawal. */
+  final CompletableFuture<Boolean> granted = new CompletableFuture<>();
+
+  /** The timeout has passed, so only a free lock is accepted. The queue's monitor guards this. */
+  boolean expired;
+
+  LocalRequest(LockHandle handle, LockMode mode, @Nullable Bytes value) {
+    this.handle = handle;
+    this.mode = mode;
+    this.value = value;
+  }
+
+  /** Waits for the grant. If this method throws an exception, the request is no longer queued. */
+  void await(LocalLockQueue queue, Deadline deadline)
+      throws IOException, InterruptedException, TimeoutException {
+    String reason = "it is in use (locks are not reentrant)";
+    try {
+      if (!deadline.await(granted) && !awaitLastAttempt(queue, deadline)) {
+        reason = "ZooKeeper did not reply";
+      }
+    } catch (InterruptedException e) {
+      if (queue.withdraw(this)) {
+        Deadline.after(Deadline.GRACE, deadline.env()).awaitUninterruptibly(queue.settled());
+        throw e;
+      }
+      Thread.currentThread().interrupt(); // The outcome came first, so the caller receives it.
+    }
+    if (!granted.isDone()) {
+      queue.withdraw(this);
+    }
+    if (!join()) {
+      deadline.withGrace().awaitUninterruptibly(queue.settled());
+      throw deadline.exceeded(handle.name(), mode, reason);
+    }
+  }
+
+  /** A short timeout can pass before ZooKeeper replies, but must still obtain a free lock. */
+  private boolean awaitLastAttempt(LocalLockQueue queue, Deadline deadline)
+      throws InterruptedException {
+    if (!queue.conflictsLocally(this) && deadline.atLeast(MIN_REMOTE_WAIT).await(granted)) {
+      return true;
+    }
+    queue.expire(this);
+    return deadline.withGrace().await(granted);
+  }
+
+  /** Waits without a timeout, and returns whether the request was granted. */
+  boolean join() throws IOException {
+    try {
+      return Await.joined(granted);
+    } catch (CompletionException e) {
+      Throwables.throwIfUnchecked(e.getCause());
+      throw e;
+    }
+  }
+}

@@ -1,0 +1,165 @@
+package io.mirrorctl.dlm;
+
+import static com.google.common.base.Preconditions.checkState;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.member.Lease;
+import io.mirrorctl.dlm.store.Bytes;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A lock that {@link Locks#acquire} has granted. Any thread may use or close the handle, but only
+ * one {@link #convert} or {@link #setValue} call may be in progress at a time.
+ */
+public final class LockHandle implements AutoCloseable {
+  static final String LEASE_EXPIRED =
+      "the lease expired, because ZooKeeper was unreachable or this process was paused";
+
+  private final String name;
+  private final LocalLockQueue queue;
+  private final Lease lease;
+  private final Env env;
+  private final CompletableFuture<String> loss = new CompletableFuture<>();
+  private volatile LockMode mode = LockMode.NL;
+  private volatile ValueBlock value = ValueBlock.ZERO;
+  private volatile long token;
+  private volatile boolean closed;
+
+  LockHandle(String name, LocalLockQueue queue, Lease lease, Env env) {
+    this.name = name;
+    this.queue = queue;
+    this.lease = lease;
+    this.env = env;
+  }
+
+  /** Returns the name that was passed to {@link Locks#acquire}. */
+  public String name() {
+    return name;
+  }
+
+  /** Returns the mode that was granted last. */
+  public LockMode mode() {
+    return mode;
+  }
+
+  /**
+   * Returns a number that is greater than the token of every earlier holder of this lock in an
+   * incompatible mode. Send it with each request to the protected resource, which should reject
+   * tokens lower than the highest it has seen. A conversion may increase the token.
+   */
+  public long fencingToken() {
+    return token;
+  }
+
+  /** Returns whether the lock is neither closed nor lost. Once false, the result stays false. */
+  public boolean isHeld() {
+    if (!lease.isValid()) {
+      lose(LEASE_EXPIRED);
+    }
+    return !closed && !loss.isDone();
+  }
+
+  /**
+   * Returns a future that completes with the reason if the lock is lost before it is closed. Unless
+   * this process is paused, that happens before another process can acquire the lock. Dependent
+   * stages may block. A lost handle must still be closed.
+   */
+  public CompletableFuture<String> whenLost() {
+    return loss.thenApplyAsync(reason -> reason, env::ioWhenPossible);
+  }
+
+  /** Returns the lock's value as of the last grant or {@link #setValue}. It is initially empty. */
+  public byte[] value() {
+    return LockEncoding.value(value);
+  }
+
+  /**
+   * Returns false if a process has died with the lock in mode PW or EX since the value was last
+   * set. The value is intact, but the work that it describes may be incomplete.
+   */
+  public boolean isValueValid() {
+    return value.valid();
+  }
+
+  /**
+   * Stores a value for later holders, and returns when ZooKeeper has committed it. The lock
+   * occupies a znode until its value is set to an empty array.
+   *
+   * @param newValue at most {@link Locks#MAX_VALUE_BYTES} bytes
+   * @throws LockLostException if the lock was lost; the value may or may not have been stored
+   * @throws IllegalStateException if the mode is not PW or EX, or the handle is closed
+   */
+  public void setValue(byte[] newValue) throws IOException {
+    Bytes block = LockEncoding.block(newValue);
+    LockMode current = mode;
+    checkState(
+        current.includes(LockMode.PW),
+        "lock %s is held in mode %s; convert it to PW or EX before setting its value",
+        name,
+        current);
+    submit(current, block).join();
+  }
+
+  /**
+   * Changes the mode without releasing the lock. Conversions take precedence over new requests.
+   * After a timeout, an interrupt or a deadlock, the handle keeps its mode.
+   *
+   * @param timeout has the same meaning as in {@link Locks#acquire}
+   * @throws ConversionDeadlockException if an earlier request is waiting for this handle
+   * @throws LockLostException if the lock was lost
+   * @throws IllegalStateException if the handle is closed
+   */
+  public void convert(LockMode newMode, Duration timeout)
+      throws IOException, InterruptedException, TimeoutException {
+    Deadline deadline = Deadline.after(timeout, env);
+    submit(Objects.requireNonNull(newMode, "newMode"), null).await(queue, deadline);
+    deadline.withGrace().awaitUninterruptibly(queue.settled());
+    checkHeld();
+  }
+
+  private LocalRequest submit(LockMode wanted, @Nullable Bytes block) throws LockLostException {
+    var request = new LocalRequest(this, wanted, block);
+    queue.change(request);
+    return request;
+  }
+
+  /**
+   * Releases the lock, even if the thread is interrupted. If ZooKeeper does not reply within 2
+   * seconds, the release continues in the background. Further calls have no effect.
+   */
+  @Override
+  public void close() {
+    closed = true;
+    Deadline.after(Deadline.GRACE, env).awaitUninterruptibly(queue.release(this));
+  }
+
+  void checkHeld() throws LockLostException {
+    if (!isHeld()) {
+      checkState(!closed, "the handle of lock %s is closed", name);
+      throw new LockLostException(name, loss.resultNow());
+    }
+  }
+
+  void granted(LockMode newMode, long newToken, ValueBlock newValue) {
+    token = newToken;
+    value = newValue;
+    mode = newMode;
+  }
+
+  void downgraded(LockMode newMode) {
+    mode = newMode;
+  }
+
+  void lose(String reason) {
+    if (!closed) {
+      loss.complete(reason);
+    }
+  }
+}

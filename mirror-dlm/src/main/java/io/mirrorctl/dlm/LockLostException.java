@@ -1,0 +1,15 @@
+package io.mirrorctl.dlm;
+
+import java.io.IOException;
+
+/**
+ * Thrown when a {@link LockHandle} is used after its lock was lost. Close it and acquire the lock
+ * again.
+ */
+public final class LockLostException extends IOException {
+  private static final long serialVersionUID = 1;
+
+  LockLostException(String name, String reason) {
+    super("lock %s was lost: %s".formatted(name, reason));
+  }
+}

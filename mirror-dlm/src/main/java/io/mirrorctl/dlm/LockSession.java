@@ -1,0 +1,181 @@
+package io.mirrorctl.dlm;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.LockspaceListener;
+import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.member.Lease;
+import io.mirrorctl.dlm.member.MemberPorts;
+import io.mirrorctl.dlm.member.MemberSettings;
+import io.mirrorctl.dlm.member.Membership;
+import io.mirrorctl.dlm.member.MembershipListener;
+import io.mirrorctl.dlm.store.Store;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+
+/** One cluster membership of a {@link Locks} instance, with the queues of the names in use. */
+final class LockSession {
+  /** Opens a store whose results are delivered on the given loop. */
+  interface Connector {
+    CompletableFuture<? extends Store> open(Loop loop);
+  }
+
+  private static final Duration EVICTION_INTERVAL = Duration.ofSeconds(1);
+  private static final Duration EXPIRED_LEASE_INTERVAL = Duration.ofMillis(100);
+
+  private final LockManager manager;
+  private final Lockspace lockspace;
+  private final Lease lease;
+  private final Loop loop;
+  private final Env env;
+  private final Map<String, LocalLockQueue> queues = new ConcurrentHashMap<>();
+  private final CompletableFuture<String> ended = new CompletableFuture<>();
+
+  private LockSession(LockManager manager, Loop loop, Env env) throws IOException {
+    this.manager = manager;
+    this.lease = manager.membership().lease();
+    this.loop = loop;
+    this.env = env;
+    this.lockspace =
+        manager.internalLockspace(
+            "locks",
+            new LockspaceSettings(Locks.MAX_PROCESSES, Map.of()),
+            new LockspaceListener() {
+              @Override
+              public void halted(String reason) {
+                end(reason);
+                env.ioWhenPossible(manager::close);
+              }
+            });
+  }
+
+  static LockSession open(Connector connector, Env env) throws IOException {
+    var membership = new AtomicReference<Membership>();
+    Consumer<Throwable> onFailure = failure -> LockManager.failed(membership.get(), failure);
+    Loop loop = env.loops().start("mirror-locks", (_, failure) -> onFailure.accept(failure));
+    Store store = null;
+    MemberSettings settings;
+    try {
+      store = Await.done(connector.open(loop), "connecting to ZooKeeper");
+      settings = settings(NodeNumberClaim.reserve(store, env));
+    } catch (IOException | RuntimeException e) {
+      if (store != null) {
+        store.close();
+      }
+      loop.close();
+      throw e;
+    }
+    CompletableFuture<Store> connected = CompletableFuture.completedFuture(store);
+    membership.set(
+        Membership.of(
+            settings, MemberPorts.of(loop, env, _ -> connected, new MembershipListener() {})));
+    return start(
+        LockManager.join(
+            loop,
+            membership.get(),
+            new Callbacks(env, onFailure),
+            settings.lastTasks(),
+            LockManager.JOIN_TIMEOUT),
+        loop,
+        env);
+  }
+
+  private static MemberSettings settings(int node) {
+    MemberSettings defaults = MemberSettings.of(1);
+    return new MemberSettings(
+        node,
+        NodeNumberClaim.MAX_NUMBER,
+        defaults.version(),
+        defaults.parameters(),
+        defaults.heartbeat(),
+        defaults.ioMargin(),
+        defaults.stageLimit(),
+        defaults.arbitrationTimeout(),
+        defaults.equaliser(),
+        defaults.fenceRetry());
+  }
+
+  private static LockSession start(LockManager manager, Loop loop, Env env) throws IOException {
+    try {
+      var session = new LockSession(manager, loop, env);
+      loop.execute(session::watchLease);
+      loop.execute(session::evictIdleQueues);
+      return session;
+    } catch (LockspaceFullException e) {
+      manager.close();
+      throw new IOException(
+          "%d Locks instances already use this root path, which is the limit; share one instance per process, or use another root path"
+              .formatted(Locks.MAX_PROCESSES),
+          e);
+    } catch (IOException | RuntimeException e) {
+      manager.close();
+      throw e;
+    }
+  }
+
+  LockHandle acquire(String name, LockMode mode, Deadline deadline)
+      throws IOException, InterruptedException, TimeoutException {
+    while (!hasEnded() && !lockspace.isOver()) {
+      LocalLockQueue queue =
+          queues.computeIfAbsent(
+              name,
+              _ ->
+                  new LocalLockQueue(
+                      name, new NodeLock(lockspace, LockEncoding.resource(name), loop), loop, env));
+      var handle = new LockHandle(name, queue, lease, env);
+      var request = new LocalRequest(handle, mode, null);
+      if (queue.offer(request)) {
+        request.await(queue, deadline);
+        if (!hasEnded() && handle.isHeld()) {
+          return handle;
+        }
+        handle.close();
+        throw new LockLostException(name, LockHandle.LEASE_EXPIRED);
+      }
+      queues.remove(name, queue);
+    }
+    throw new LockLostException(name, ended.getNow("the ZooKeeper session has ended"));
+  }
+
+  boolean hasEnded() {
+    return ended.isDone();
+  }
+
+  private void watchLease() {
+    if (!hasEnded()) {
+      Duration remaining = lease.remaining();
+      if (remaining.isZero()) {
+        queues.values().forEach(queue -> queue.loseHolders(LockHandle.LEASE_EXPIRED));
+      }
+      loop.after(remaining.isZero() ? EXPIRED_LEASE_INTERVAL : remaining, this::watchLease);
+    }
+  }
+
+  private void evictIdleQueues() {
+    if (!hasEnded()) {
+      queues.values().removeIf(LocalLockQueue::retireIfIdle);
+      loop.after(EVICTION_INTERVAL, this::evictIdleQueues);
+    }
+  }
+
+  private void end(String reason) {
+    ended.complete(reason);
+    queues.values().forEach(queue -> queue.end(reason));
+  }
+
+  void close() {
+    end("the Locks instance was closed");
+    // An interrupt would abort the clean exit, and other processes would have to await the lease.
+    CompletableFuture.runAsync(manager::close, env.ioOrHere()).join();
+  }
+}

@@ -1,0 +1,51 @@
+package io.mirrorctl.dlm;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StorePath;
+import java.io.IOException;
+import java.util.List;
+
+/**
+ * Reserves a node number for as long as a store is open.
+ *
+ * <p>A process creates an ephemeral claim with a unique name and then lists all claims. If two
+ * processes claim the same number, at least the later one sees both claims and tries another
+ * number.
+ */
+final class NodeNumberClaim {
+  /** There are far more numbers than processes, so a random number is usually free. */
+  static final int MAX_NUMBER = 1024;
+
+  private static final String ACTION = "reserving a node number";
+
+  private NodeNumberClaim() {}
+
+  static int reserve(Store store, Env env) throws IOException {
+    while (true) {
+      int number = 1 + env.random().nextInt(MAX_NUMBER);
+      String prefix = "claim-" + number + "-";
+      String name = prefix + env.randomUuid();
+      var create = new Op.Create("/" + name, Bytes.EMPTY, Op.Life.EPHEMERAL);
+      if (Await.done(store.commit(List.of(create)), ACTION)
+          instanceof CommitResult.Refused refused) {
+        throw new IOException(
+            "%s failed (%s); check that no other program deletes the root path"
+                .formatted(ACTION, refused.reason()));
+      }
+      boolean contested =
+          Await.done(store.children(StorePath.ROOT), ACTION).stream()
+              .anyMatch(other -> other.startsWith(prefix) && !other.equals(name));
+      // A dead process has no claim, but keeps its number until its lease has expired.
+      if (!contested && !Await.done(Roll.read(store), ACTION).nodes().contains(number)) {
+        return number;
+      }
+      Await.done(store.commit(List.of(new Op.Delete(create.path(), 0))), ACTION);
+    }
+  }
+}

@@ -1,0 +1,79 @@
+package io.mirrorctl.dlm.callback;
+
+import com.google.common.base.Throwables;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import org.jspecify.annotations.Nullable;
+
+/** Applies {@link Callbacks} to every method of an interface, including methods added later. */
+public final class CallbackProxies {
+  private CallbackProxies() {}
+
+  /**
+   * Wraps a service of the lock manager, so that the futures it returns are relayed and the tasks
+   * it accepts run as callbacks.
+   */
+  public static <T> T service(Class<T> type, T service, Callbacks callbacks) {
+    return proxy(
+        type,
+        (_, method, arguments) -> {
+          if (arguments != null && arguments[0] instanceof Runnable task) {
+            arguments[0] = (Runnable) () -> callbacks.execute(task);
+          }
+          Object result = call(service, method, arguments);
+          return result instanceof CompletableFuture<?> future ? callbacks.relay(future) : result;
+        });
+  }
+
+  /**
+   * Wraps an application's listener, so that methods that return nothing or a stage run on the
+   * executor. Other methods report constant properties and are called directly.
+   */
+  public static <T> T listener(Class<T> type, T listener, Executor callbacks) {
+    return proxy(
+        type,
+        (_, method, arguments) -> {
+          if (method.getReturnType() == void.class) {
+            callbacks.execute(() -> call(listener, method, arguments));
+            return null;
+          }
+          if (CompletionStage.class.isAssignableFrom(method.getReturnType())) {
+            return CompletableFuture.supplyAsync(() -> call(listener, method, arguments), callbacks)
+                .thenCompose(stage -> (CompletionStage<?>) stage);
+          }
+          return call(listener, method, arguments);
+        });
+  }
+
+  private static <T> T proxy(Class<T> type, InvocationHandler handler) {
+    InvocationHandler withIdentity =
+        (self, method, arguments) ->
+            method.getName().equals("equals")
+                ? isSame(self, arguments[0])
+                : handler.invoke(self, method, arguments);
+    return type.cast(
+        Proxy.newProxyInstance(type.getClassLoader(), new Class<?>[] {type}, withIdentity));
+  }
+
+  @SuppressWarnings("ReferenceEquality") // A proxy is equal only to itself.
+  private static boolean isSame(Object proxy, @Nullable Object other) {
+    return proxy == other;
+  }
+
+  private static @Nullable Object call(Object target, Method method, Object[] arguments) {
+    try {
+      return method.invoke(target, arguments);
+    } catch (InvocationTargetException e) {
+      Throwables.throwIfUnchecked(e.getCause());
+      throw new CompletionException(e.getCause());
+    } catch (IllegalAccessException e) {
+      throw new IllegalStateException(method + " is not public", e);
+    }
+  }
+}

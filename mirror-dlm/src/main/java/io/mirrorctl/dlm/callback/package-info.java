@@ -1,0 +1,6 @@
+/**
+ * The boundary between the lock manager's loop and an application's callbacks and futures.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.dlm.callback;

@@ -1,0 +1,81 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+
+/** A lock of a {@link CallerLockspace}. */
+final class CallerLock implements Lock {
+  private final LockspaceMember member;
+  private final HeldLock lock;
+  private final Callbacks callbacks;
+  private CompletableFuture<?> ready = CompletableFuture.completedFuture(null);
+
+  CallerLock(LockspaceMember member, HeldLock lock, Callbacks callbacks) {
+    this.member = member;
+    this.lock = lock;
+    this.callbacks = callbacks;
+  }
+
+  HeldLock internal() {
+    return lock;
+  }
+
+  /** Completes when earlier requests have been submitted and abandoned ones have been withdrawn. */
+  synchronized CompletableFuture<?> ready() {
+    return member.isEnded() ? CompletableFuture.completedFuture(null) : ready;
+  }
+
+  /** Makes later requests wait for an event, whether it succeeds or fails. */
+  synchronized void deferUntil(CompletableFuture<?> event) {
+    ready = CompletableFuture.allOf(ready, event).exceptionally(_ -> null);
+  }
+
+  @Override
+  public String resource() {
+    return lock.resource();
+  }
+
+  @Override
+  public Optional<LockMode> granted() {
+    return lock.granted();
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> convert(LockRequest request) {
+    return new WithdrawableRequest<>(
+            member.loop(), List.of(new Step(this, request)), () -> lock.convert(request))
+        .submit(callbacks);
+  }
+
+  @Override
+  public void convert(LockRequest request, Consumer<LockOutcome> done) {
+    deferUntil(
+        ready()
+            .thenRun(() ->
+                lock.convert(request, outcome -> callbacks.execute(() -> done.accept(outcome)))));
+  }
+
+  @Override
+  public void cancel() {
+    deferUntil(ready().thenRun(lock::cancel));
+  }
+
+  @Override
+  public CompletableFuture<ValueBlock> read() {
+    return callbacks.relay(lock.read());
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> unlock() {
+    return callbacks.relay(ready().thenCompose(_ -> lock.unlock()));
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> unlock(Bytes value) {
+    return callbacks.relay(ready().thenCompose(_ -> lock.unlock(value)));
+  }
+}
