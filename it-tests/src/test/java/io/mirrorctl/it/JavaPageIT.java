@@ -14,27 +14,65 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * The project that docs/java.md shows runs its test, with Maven alone. Maven takes the modules of
- * this build from a local repository that ends with the test. All else comes from the one that this
- * build uses, and what is missing there from Maven Central.
+ * The project that docs/java.md shows runs all its samples, with Maven alone. Maven takes the
+ * modules of this build from a local repository that ends with the test. All else comes from the
+ * one that this build uses, and what is missing there from Maven Central.
  */
 @Tag("slow")
 class JavaPageIT {
   private static final List<String> MODULES =
       List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node");
 
+  private static final Pattern SAMPLE = Pattern.compile("(?s)```java\\n(.*?class (\\w+) .*?)```");
+
+  private static final String SAMPLES_TEST =
+      """
+      import io.mirrorctl.core.array.NewArray;
+      import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+      import io.mirrorctl.node.MirrorNode;
+      import io.mirrorctl.node.cluster.ClusterConfig;
+      import java.nio.file.Files;
+      import java.nio.file.Path;
+
+      class SamplesTest {
+        @org.junit.jupiter.api.Test
+        void run() throws Exception {
+          EmbeddedMirror.main(new String[] {"one.img", "two.img"});
+          EmbeddedMirror.main(new String[] {"one.img", "two.img"});
+          try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(Path.of("zk")));
+              var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()))) {
+            String[] args = {server.connectString(), "a.img", "b.img"};
+            Files.write(Path.of("a.img"), new byte[32 << 20]);
+            Files.write(Path.of("b.img"), new byte[32 << 20]);
+            node.create(NewArray.of("vol", "a.img", "b.img").withAssumeClean());
+            Greeting.main(args);
+            Orders.main(args);
+            Shipping.main(args);
+          }
+        }
+      }
+      """;
+
   @TempDir Path directory;
 
   @Test
-  void thePastedProjectRunsItsTest() throws IOException {
+  void thePastedProjectRunsAllSamples() throws IOException {
     String page = Files.readString(Path.of("../docs/java.md"));
     String pom = shown(page, "```xml\n(<project .*?)```");
     Path project = Files.createDirectory(directory.resolve("project"));
     Path tests = Files.createDirectories(project.resolve("src/test/java"));
     Files.writeString(project.resolve("pom.xml"), pom);
-    Files.writeString(
-        tests.resolve("FailoverTest.java"),
-        shown(page, "```java\n((?:(?!```).)*class FailoverTest .*?)```"));
+    Files.writeString(tests.resolve("SamplesTest.java"), SAMPLES_TEST);
+    Path programs = Files.createDirectories(project.resolve("src/main/java"));
+    for (var sample : SAMPLE.matcher(page).results().toList()) {
+      String name = sample.group(2);
+      if (name.endsWith("Test")) {
+        Files.writeString(tests.resolve(name + ".java"), sample.group(1));
+      } else {
+        assertThat(SAMPLES_TEST).contains(name + ".main(");
+        Files.writeString(programs.resolve(name + ".java"), sample.group(1));
+      }
+    }
     String version = shown(pom, "<artifactId>mirror-node</artifactId>\\s*<version>(.*?)</version>");
 
     Tool.Output run =
@@ -42,7 +80,12 @@ class JavaPageIT {
             .directory(project)
             .run();
 
-    assertThat(run.out()).contains("Tests run: 1, Failures: 0, Errors: 0, Skipped: 0");
+    assertThat(run.out())
+        .contains(
+            "run 2",
+            "order 42 is locked",
+            "shipping order 3",
+            "Tests run: 2, Failures: 0, Errors: 0, Skipped: 0");
   }
 
   private static String shown(String text, String pattern) {

@@ -1,7 +1,5 @@
 package io.mirrorctl.example;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.NewArray;
 import java.io.IOException;
@@ -9,12 +7,13 @@ import java.nio.ByteBuffer;
 
 final class EmbeddedMirror {
   public static void main(String[] disks) throws IOException {
-    try (LocalMirror mirror = LocalMirror.create(NewArray.of("vol", disks))) {
-      mirror.write(4096, ByteBuffer.wrap("on both disks".getBytes(UTF_8)));
-      mirror.flush();
-      ByteBuffer back = ByteBuffer.allocate(13);
-      mirror.read(4096, back);
-      System.out.println(UTF_8.decode(back.flip()));
+    try (var mirror = LocalMirror.open(NewArray.of("counter", disks).withSizeBytes(16 << 20));
+        var channel = mirror.channel()) {
+      ByteBuffer counter = ByteBuffer.allocate(Long.BYTES);
+      channel.read(counter);
+      long runs = counter.getLong(0) + 1;
+      channel.position(0).write(counter.putLong(0, runs).flip());
+      System.out.println("run " + runs);
     }
   }
 }

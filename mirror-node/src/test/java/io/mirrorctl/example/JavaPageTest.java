@@ -2,17 +2,10 @@ package io.mirrorctl.example;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.dlm.LockManager;
-import io.mirrorctl.dlm.member.Heartbeat;
-import io.mirrorctl.dlm.member.MemberSettings;
-import io.mirrorctl.dlm.member.MembershipListener;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import java.io.ByteArrayOutputStream;
@@ -23,7 +16,6 @@ import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
-import java.util.concurrent.FutureTask;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
@@ -85,18 +77,13 @@ class JavaPageTest {
   }
 
   @Test
-  void theEmbeddedMirrorHoldsWhatWasWritten() throws Exception {
-    String a = empty("a.img");
-    String b = empty("b.img");
+  void theEmbeddedMirrorCountsItsRuns() throws Exception {
+    String[] disks = {empty("a.img"), empty("b.img")};
 
-    EmbeddedMirror.main(new String[] {a, b});
+    EmbeddedMirror.main(disks);
+    EmbeddedMirror.main(disks);
 
-    assertThat(printed.toString(UTF_8)).contains("on both disks\n");
-    try (LocalMirror again = LocalMirror.assemble(Path.of(a), Path.of(b))) {
-      ByteBuffer back = ByteBuffer.allocate(13);
-      again.read(4096, back);
-      assertThat(UTF_8.decode(back.flip()).toString()).isEqualTo("on both disks");
-    }
+    assertThat(printed.toString(UTF_8).lines()).containsSubsequence("run 1", "run 2");
   }
 
   @Test
@@ -120,39 +107,11 @@ class JavaPageTest {
   void theNextLeaderContinuesWhereTheLastOneStopped() throws Exception {
     try (var zookeeper =
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
-      String servers = zookeeper.connectString();
-      // all nodes inherit it: leaders continue although the machine stands still for some seconds
-      var patient = MemberSettings.of(4).with(new Heartbeat(500, 10, 6));
-      try (var _ =
-          LockManager.join(
-              ZooKeeperOptions.of(servers, "/shop"), patient, new MembershipListener() {})) {
-        lead(servers, "1", "node 1 ships order 2\n");
-        lead(servers, "2", "node 2 ships order ");
-      }
+      Shipping.main(new String[] {zookeeper.connectString()});
+      Shipping.main(new String[] {zookeeper.connectString()});
     }
-
-    List<String> orders =
-        printed.toString(UTF_8).lines().filter(line -> line.contains(" ships order ")).toList();
-    assertThat(orders)
-        .extracting(line -> line.substring("node 1 ships order ".length()))
+    assertThat(printed.toString(UTF_8).lines().filter(line -> line.startsWith("shipping order ")))
         .containsExactlyElementsOf(
-            Stream.iterate(1, order -> order + 1)
-                .limit(orders.size())
-                .map(String::valueOf)
-                .toList());
-  }
-
-  /** Lets a node lead until it has printed this. */
-  private void lead(String servers, String node, String last) throws Exception {
-    var program =
-        new FutureTask<Void>(() -> {
-          Shipping.main(new String[] {servers, node});
-          return null;
-        });
-    Thread thread = Thread.ofPlatform().start(program);
-    await().until(() -> program.isDone() || printed.toString(UTF_8).contains(last));
-    thread.interrupt();
-    thread.join();
-    assertThat(program.exceptionNow()).isInstanceOf(InterruptedException.class);
+            Stream.of(1, 2, 3, 4, 5, 6).map(order -> "shipping order " + order).toList());
   }
 }
