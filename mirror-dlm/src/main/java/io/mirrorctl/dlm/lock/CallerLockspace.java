@@ -85,6 +85,11 @@ public final class CallerLockspace implements Lockspace {
   }
 
   @Override
+  public CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
+    return callbacks.relay(member.redefine(parameter, text));
+  }
+
+  @Override
   public void removeUnused() {
     member.removeUnused();
   }
