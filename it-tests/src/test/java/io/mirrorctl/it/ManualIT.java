@@ -90,7 +90,7 @@ class ManualIT {
   @Test
   void theFirstCommandsOfACheckoutRunTheDemo() {
     Tool.Output demo =
-        Tool.of("bash", "-ec", Manual.block("README.md", "mirrorctl demo"))
+        Tool.of("bash", "-ec", Manual.block("install.md", "export PATH"))
             .directory(Path.of("..").toAbsolutePath().normalize())
             .run();
 
@@ -98,17 +98,17 @@ class ManualIT {
   }
 
   @Test
-  void theDeviceOfTheReadmeOutlivesItsNode() throws IOException {
+  void theDeviceOfACheckoutOutlivesItsNode() throws IOException {
     HostNeeds.requireRoot();
     String write =
         "dd if=/dev/zero of=/run/mirrorctl/attach/vol/device count=1 bs=4k oflag=direct\n";
 
     String printed =
         type(
-            Manual.block("README.md", "--embedded-zookeeper"),
+            Manual.block("install.md", "--embedded-zookeeper"),
             "until mirrorctl status --socket n2.sock | grep slots; do kill -0 %1 %2; sleep 1; done",
             "until mirrorctl status --socket n1.sock | grep n2; do kill -0 %1 %2; sleep 1; done",
-            Manual.block("README.md", "attach vol")
+            Manual.block("install.md", "attach vol")
                 .replaceFirst("kill -9 .*\n", "mirrorctl attach --list\n$0" + write),
             "wait %1");
 

@@ -14,7 +14,7 @@ import java.util.regex.Pattern;
 /** The code blocks of the pages for users, for tests that type them. */
 public final class Manual {
   private static final Path README = Path.of("../README.md");
-  private static final Pattern USER_PAGE = Pattern.compile("\\]\\((docs/\\w+\\.md)\\)");
+  private static final Pattern USER_PAGE = Pattern.compile("\\]\\((docs/[\\w-]+\\.md)\\)");
   private static final Pattern BLOCK = Pattern.compile("(?ms)^ *```(\\w*)\n(.*?)^ *```$");
 
   private Manual() {}

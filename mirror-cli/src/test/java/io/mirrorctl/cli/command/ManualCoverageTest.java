@@ -23,6 +23,7 @@ class ManualCoverageTest {
   private static final String NOT_TYPED =
       """
       README.md   | mvn verify                | it runs these tests; .ci/run types it
+      README.md   | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
       install.md  | docker build              | the built archive: packaging/try does the same
@@ -49,6 +50,8 @@ class ManualCoverageTest {
   private static boolean isOfATestedKind(Block block) {
     return switch (block.page() + " " + block.kind()) {
       case "operating.md console", "iscsi.md console" -> true; // OperatingIT
+      case "README.md console", "getting-started.md console" -> true; // GettingStartedTest
+      case "getting-started.md mermaid" -> true; // A diagram has nothing to run.
       case "java.md java", "java.md xml" -> true; // JavaPageTest, JavaPageIT
       case "security.md properties" ->
           block.text().contains("secureClientPort"); // SecurityPageTest

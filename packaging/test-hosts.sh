@@ -1,0 +1,138 @@
+# shellcheck shell=bash
+# Test hosts for try-cluster: Debian systems with a real systemd, booted by systemd-nspawn. The host hN has the address
+# 192.0.2.N, on a network that has no connection to this machine, and the blank disks /dev/sdb and /dev/sdc.
+
+work=$(mktemp -d "${TMPDIR:-/var/tmp}/mirrorctl-hosts.XXXXXX")
+readonly work prefix=mirrorctl-$$
+declare -A supervisors=()
+disk_loops=() cgroups=()
+
+fail() {
+  printf 'packaging/try-cluster: %s\n' "$1" >&2
+  exit 1
+}
+
+step() {
+  printf '\n== [%d s] %s\n' "$SECONDS" "$1"
+}
+
+# await DESCRIPTION COMMAND...: repeats the command until it succeeds.
+await() {
+  local deadline=$((SECONDS + 240))
+  until "${@:2}" >"$work/await.log" 2>&1; do
+    ((SECONDS < deadline)) || fail "timed out waiting for $1: $(cat "$work/await.log")"
+    sleep 1
+  done
+}
+
+# Builds the system that all hosts start from, with the package $1 installed.
+prepare_image() {
+  if [[ -n ${BASE_IMAGE:-} ]]; then
+    cp -a "$BASE_IMAGE" "$work/image"
+  else
+    mmdebstrap --quiet --variant=minbase --include=systemd,systemd-sysv,dbus,e2fsprogs,procps bookworm "$work/image"
+  fi
+  cp "$1" "$work/image/root/mirrorctl.deb"
+  chroot "$work/image" dpkg -i /root/mirrorctl.deb >/dev/null
+  rm "$work/image/root/mirrorctl.deb"
+  : >"$work/image/etc/machine-id"
+  : >"$work/image/etc/resolv.conf"
+  { echo '127.0.0.1 localhost' && printf '192.0.2.%d h%d\n' 1 1 2 2 3 3 4 4; } >"$work/image/etc/hosts"
+  ip netns add "$prefix"
+  ip -n "$prefix" link add switch up type bridge
+}
+
+create_host() {
+  local host=$1 disk number=200
+  cp -a "$work/image" "$work/$host"
+  echo "$host" >"$work/$host/etc/hostname"
+  ip netns add "$prefix-$host"
+  ip -n "$prefix" link add "$host" master switch type veth peer name eth0 netns "$prefix-$host"
+  ip -n "$prefix-$host" address add "192.0.2.${host#h}/24" dev eth0
+  ip -n "$prefix-$host" link set eth0 up
+  ip -n "$prefix-$host" link set lo up
+  # All hosts share the kernel's loop devices. Disks get high numbers, for which other hosts have no device file.
+  for disk in sdb sdc; do
+    truncate -s 256M "$work/$host.$disk"
+    while [[ -e /sys/block/loop$number/loop ]]; do ((++number)); done
+    [[ -e /dev/loop$number ]] || mknod "/dev/loop$number" b 7 "$number"
+    losetup "/dev/loop$number" "$work/$host.$disk"
+    disk_loops+=("/dev/loop$number")
+    echo "b /dev/$disk 0600 - - - 7:$number"
+  done >"$work/$host/etc/tmpfiles.d/disks.conf"
+  for number in {0..63}; do echo "b /dev/loop$number 0600 - - - 7:$number"; done >>"$work/$host/etc/tmpfiles.d/disks.conf"
+  boot "$host"
+}
+
+boot() {
+  local host=$1 tree groups=()
+  for tree in /sys/fs/cgroup{,/systemd,/unified}; do
+    [[ ! -e $tree/cgroup.procs ]] || groups+=("$tree/$prefix-$host")
+  done
+  cgroups+=("${groups[@]}")
+  remove_cgroups "${groups[@]}"
+  mkdir -p "${groups[@]}"
+  ip -n "$prefix" link set "$host" up
+  (
+    for tree in "${groups[@]}"; do echo "$BASHPID" >"$tree/cgroup.procs"; done
+    exec unshare -m systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --resolv-conf=off \
+      --console=read-only -M "$prefix-$host" -D "$work/$host" --network-namespace-path="/run/netns/$prefix-$host" \
+      --bind /dev/fuse --bind /dev/loop-control
+  ) >>"$work/$host.console" 2>&1 </dev/null &
+  supervisors[$host]=$!
+  await "$host to boot" on "$host" systemctl is-active basic.target
+}
+
+remove_cgroups() {
+  local group
+  for group; do find "$group" -depth -type d -delete 2>/dev/null || true; done
+}
+
+init_of() {
+  pgrep -x -P "${supervisors[$1]}" 'systemd|systemd-shutdow'
+}
+
+# on HOST COMMAND...: runs a shell command there, as ssh would.
+on() {
+  local init
+  init=$(init_of "$1") || return
+  timeout 300 nsenter -a -t "$init" env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -ec "cd; ${*:2}" </dev/null
+}
+
+# Shuts the hosts down concurrently.
+shut_down() {
+  local host
+  for host; do kill "${supervisors[$host]}"; done
+  for host; do
+    await "$host to shut down" test ! -e "/proc/${supervisors[$host]}"
+    unset "supervisors[$host]"
+    ip -n "$prefix" link set "$host" down
+  done
+}
+
+# Disconnects a host first, so that its peers receive nothing from its dying processes.
+cut_power() {
+  local device
+  device=$(on "$1" readlink /run/mirrorctl/attach/vol/device) || true
+  ip -n "$prefix" link set "$1" down
+  [[ $device != /dev/loop* ]] || timeout 10 losetup -d "$device" || true # This takes effect when the mount disappears.
+  kill -KILL "$(init_of "$1")" || true
+  wait "${supervisors[$1]}" || true
+  unset "supervisors[$1]"
+}
+
+remove_hosts() {
+  local status=$? host
+  set +e
+  for host in "${!supervisors[@]}"; do
+    ((status == 0)) || on "$host" "journalctl --no-pager -n 300 -u 'mirrorctl*' -u data.mount -u writer" >&2
+  done
+  for host in "${!supervisors[@]}"; do cut_power "$host"; done
+  ((${#disk_loops[@]} == 0)) || losetup -d "${disk_loops[@]}"
+  for host in "" -h{1..4}; do ip netns delete "$prefix$host" 2>/dev/null; done
+  remove_cgroups "${cgroups[@]}"
+  chattr -f -i "$work"/h?/data
+  rm -rf --one-file-system "$work"
+}
+trap remove_hosts EXIT
+trap 'exit 1' INT TERM
