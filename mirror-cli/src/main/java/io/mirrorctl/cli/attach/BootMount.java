@@ -17,6 +17,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 
 /**
  * The systemd configuration that attaches and mounts an array at boot: the options of {@code
@@ -90,6 +91,12 @@ record BootMount(HostSystem host, String array) {
           "--at-boot requires systemd, which is not running; have your init system run mirrorctl attach %s --foreground --wait"
               .formatted(array));
     }
+    if (plan.directory().isPresent() && isInFstab(plan.directory().get())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "/etc/fstab has an entry for %s; remove it, or choose another directory"
+              .formatted(plan.directory().get()));
+    }
     List<String> own = ownFiles();
     for (String file : Iterables.concat(own, plan.files().keySet())) {
       if (host.read(file).filter(text -> !text.equals(plan.files().get(file))).isPresent()) {
@@ -104,6 +111,14 @@ record BootMount(HostSystem host, String array) {
       }
     }
     return own.size() == plan.files().size();
+  }
+
+  private boolean isInFstab(Path directory) throws IOException {
+    String entry =
+        "\\s*[^#\\s]\\S*\\s+"
+            + Pattern.quote(directory.toString().replace(" ", "\\040"))
+            + "/?\\s.*";
+    return host.read("/etc/fstab").orElse("").lines().anyMatch(line -> line.matches(entry));
   }
 
   /** Installs and starts the units. The array must not be attached manually. */

@@ -39,6 +39,17 @@ class BootMountTest {
   }
 
   @Test
+  void anFstabEntryIsNotOverridden() throws IOException {
+    var system = new FakeSystemd(directory);
+    var boot = new BootMount(system.host, "vol");
+    BootMount.Plan plan = boot.plan(List.of(), Optional.of(Path.of("/data")), "");
+    system.host.write("/etc/fstab", "#/dev/md0 /data ext4\n/dev/md1 /data2 ext4\n");
+    assertThat(boot.check(plan)).isFalse();
+    system.host.write("/etc/fstab", "/dev/md0\t/data/ ext4 defaults");
+    assertThatThrownBy(() -> boot.check(plan)).hasMessageContaining("/etc/fstab has an entry");
+  }
+
+  @Test
   void foreignUnitsAreKeptAndOptionsCannotAddSettings() throws IOException {
     var system = new FakeSystemd(directory);
     var boot = new BootMount(system.host, "vol");

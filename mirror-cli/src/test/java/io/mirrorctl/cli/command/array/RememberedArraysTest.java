@@ -162,6 +162,12 @@ class RememberedArraysTest {
               && n1.ask(new NodeRequest.Status()).size() == 1);
       run(0, n1, "assemble", "vol", "n2:sdb", directory.resolve("b"), "--remember");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));
+
+      run(0, n2, "stop", "vol");
+      run(0, n1, "wait", "vol");
+      run(0, n1, "grow", "vol", "--bitmap", "internal");
+      eventually(() -> n2.ask(new NodeRequest.Autostart()).remembered().isEmpty());
+      assertThat(n1.ask(new NodeRequest.Autostart()).remembered()).contains("vol");
     }
   }
 }

@@ -4,6 +4,7 @@ import com.google.common.collect.Maps;
 import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -286,10 +287,21 @@ public final class RememberedArrays implements Closeable {
     }
   }
 
-  private void recordMembers() throws IOException {
+  private void recordMembers() throws IOException, InterruptedException {
     for (NodeArray array : arrays.all()) {
       Stored stored = known.get(array.name());
-      if (stored == null) {
+      if (stored == null || !stored.record().uuid().equals(array.uuid())) {
+        continue;
+      }
+      if (stored.store() instanceof ClusterRecords
+          && array.status().bitmapKind() != BitmapKind.CLUSTERED) {
+        // The bitmap was converted, so other nodes must no longer start the array.
+        if (local.isPresent()) {
+          remember(array.name());
+        } else {
+          change(stored, ArrayRecord::asForgotten);
+          known.remove(array.name());
+        }
         continue;
       }
       var members = new Members(array.usedDisks(), array.status().degraded());
