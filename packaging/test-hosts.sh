@@ -110,6 +110,27 @@ shut_down() {
   done
 }
 
+# Reboots the hosts concurrently. Each boots as soon as it is down, because a host may need the others to unmount.
+reboot_all() {
+  local host
+  declare -gA rebooting=()
+  for host; do
+    rebooting[$host]=${supervisors[$host]}
+    kill "${supervisors[$host]}"
+  done
+  await "all hosts to reboot" boot_stopped_hosts
+}
+
+boot_stopped_hosts() {
+  local host
+  for host in "${!rebooting[@]}"; do
+    [[ ! -e /proc/${rebooting[$host]} ]] || continue
+    boot "$host"
+    unset "rebooting[$host]"
+  done
+  ((${#rebooting[@]} == 0))
+}
+
 # Disconnects a host first, so that its peers receive nothing from its dying processes.
 cut_power() {
   local device

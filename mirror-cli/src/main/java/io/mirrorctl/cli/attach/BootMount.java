@@ -63,7 +63,7 @@ record BootMount(HostSystem host, String array) {
                 What=/run/mirrorctl/attach/%1$s/device
                 Where=%3$s
                 Options=%4$s
-                # Unmounting writes back all cached data.
+                # Unmounting writes back all cached data, and may have to wait for other hosts to reboot.
                 TimeoutSec=10min
 
                 [Install]
