@@ -30,7 +30,7 @@ final class WorkerProcess {
   static final String SOCKET = "ctl";
 
   /** In a source checkout, the launcher may have to build the program first. */
-  private static final Duration START_TIMEOUT = Duration.ofMinutes(5);
+  private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
 

@@ -180,7 +180,7 @@ final class UnflushedChanges {
    * writes, which only the next flush would reveal.
    */
   List<Request> overlay(Request read) {
-    List<Request> writes = index.overlapping(read);
+    List<Request> writes = all.isEmpty() ? List.of() : index.overlapping(read);
     if (!writes.isEmpty()) {
       writes.removeIf(change -> !change.isAcknowledged());
       writes.forEach(write -> log.copyOverlap(write, read));
