@@ -1,7 +1,6 @@
 package io.mirrorctl.core.block;
 
 import java.io.IOException;
-import java.time.Duration;
 import java.util.Optional;
 
 /**
@@ -34,12 +33,6 @@ public interface VolatileDevice extends BlockDevice {
   default boolean isRemote() {
     return false;
   }
-
-  /**
-   * Gives the connection up from now on when the far side takes longer for a request, also for one
-   * that is under way.
-   */
-  default void answerWithin(Duration limit) {}
 
   /**
    * Other nodes may be waiting for its requests. If it has no connection now, they get no extra

@@ -111,7 +111,7 @@ final class ClientConnection implements ReplyReader.Requests {
 
   // ---- for the owner -----------------------------------------------------------------------
 
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#answerWithin}. */
+  /** Changes the request timeout, also for requests in flight. */
   void answerWithin(Duration limit) {
     requestTimeout = limit;
   }

@@ -318,7 +318,7 @@ final class ClientSession {
     connections.forEach(c -> c.breakOff(why));
   }
 
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#answerWithin}. */
+  /** Changes the request timeout, also for requests in flight. */
   void answerWithin(Duration limit) {
     connections.forEach(c -> c.answerWithin(limit));
   }

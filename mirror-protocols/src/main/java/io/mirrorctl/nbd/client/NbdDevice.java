@@ -2,15 +2,18 @@ package io.mirrorctl.nbd.client;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.FencingDevice;
+import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.VolatileDevice.Admission;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
@@ -22,7 +25,6 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
 import java.nio.ReadOnlyBufferException;
-import java.time.Duration;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Map;
@@ -156,17 +158,6 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     return link.export().usableBytes();
   }
 
-  /** Only an attached array can have grown: see {@link #attach}. */
-  @Override
-  public long remeasure() throws IOException {
-    try {
-      link.remeasure();
-    } catch (IOException e) {
-      throw new DeviceException(DeviceException.kindOf(e), name + ": " + Outage.words(e), e);
-    }
-    return sizeBytes();
-  }
-
   @Override
   public BlockSizes blockSizes() {
     return export.blockSizes();
@@ -217,11 +208,6 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   @Override
   public Optional<RemoteSessions> sessions() {
     return calls.map(sessions -> sessions);
-  }
-
-  @Override
-  public void answerWithin(Duration limit) {
-    link.answerWithin(limit);
   }
 
   @Override

@@ -88,19 +88,6 @@ record ServerExport(
     return (flags & flag) != 0;
   }
 
-  /** The same with another size, if that is larger. */
-  ServerExport grownTo(long bytes) {
-    return new ServerExport(
-        Math.max(sizeBytes, bytes),
-        flags,
-        blockSizes,
-        structuredReplies,
-        allocationContext,
-        description,
-        storage,
-        endsSessions);
-  }
-
   /** The part of the export that whole blocks cover. */
   long usableBytes() {
     return sizeBytes - sizeBytes % blockSizes.minimum();

@@ -7,7 +7,6 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.client.NbdRequest.Failure;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -66,8 +65,7 @@ final class ServerLink {
   private final Env env;
   private final String name;
 
-  /** Grows only. */
-  private volatile ServerExport export;
+  private final ServerExport export;
 
   private final DiskCheck disk;
 
@@ -153,24 +151,6 @@ final class ServerLink {
   /** What the server agreed to first, and still does in every later session. */
   ServerExport export() {
     return export;
-  }
-
-  /**
-   * Asks a node how large an attached array is now, which every connection can use then. Other
-   * servers may keep a connection to the size with which it began.
-   */
-  void remeasure() throws IOException {
-    if (setup.self() instanceof DiskClient.Attached) {
-      Deadline deadline = setup.connectDeadline();
-      ClientSocket.call(
-          setup.uri().address(),
-          deadline,
-          socket -> grow(setup.greet(socket, deadline).describe().sizeBytes()));
-    }
-  }
-
-  private void grow(long bytes) {
-    export = export.grownTo(bytes);
   }
 
   // ---- for users ---------------------------------------------------------------------------
@@ -273,11 +253,6 @@ final class ServerLink {
   /** Ends the present session, if there is one. */
   void breakOff(DeviceException why) {
     present().ifPresent(now -> now.breakOff(why));
-  }
-
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#answerWithin}; for this session alone. */
-  void answerWithin(Duration limit) {
-    present().ifPresent(now -> now.answerWithin(limit));
   }
 
   private synchronized Optional<ClientSession> present() {

@@ -48,15 +48,16 @@ class NbdDeviceSizeTest {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
         var device =
-            NbdDevice.attach(uri(server), NbdClientConfig.DEFAULT, host, false, SteadyTime.env())) {
-      assertThat(device.remeasure()).isEqualTo(BEFORE);
-
+            NbdPipeline.reattach(uri(server), NbdClientConfig.DEFAULT, host, SteadyTime.env())) {
       resize(2 * BEFORE);
       long _ = disk.remeasure();
 
       assertThat(device.sizeBytes()).isEqualTo(BEFORE);
-      assertThat(device.remeasure()).isEqualTo(2 * BEFORE);
-      device.write(2 * BEFORE - 4096, ByteBuffer.allocate(4096));
+      assertThat(ExportProbe.sizeBytes(uri(server), NbdClientConfig.DEFAULT, SteadyTime.env()))
+          .isEqualTo(2 * BEFORE);
+      device.write(
+          2 * BEFORE - 4096, ByteBuffer.allocate(4096), error -> assertThat(error).isNull());
+      device.drain(GiveUp.AFTER);
     }
   }
 

@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.Hold;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.client.NbdPipeline;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -151,22 +152,17 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       Hold first = holdFlushes();
-      try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
-        write(device, 1);
-        device.answerWithin(limit);
-        assertThat(catchThrowableOfType(IOException.class, device::flush))
-            .hasFieldOrPropertyWithValue("failure", IoFailure.VOLATILE_LOSS)
-            .cause()
+      try (var device = NbdPipeline.reattach(uri, config, HOST, SteadyTime.env())) {
+        device.flush(_ -> {});
+        assertThat(catchThrowableOfType(IOException.class, () -> device.drain(limit)))
             .hasFieldOrPropertyWithValue("failure", IoFailure.TIMEOUT);
       } finally {
         first.release();
       }
       Hold second = holdFlushes();
-      try (var device = NbdDevice.attach(uri, config, HOST, true, SteadyTime.env())) {
-        write(device, 2);
-        device.answerWithin(limit);
-        device.answerWithin(GiveUp.AFTER);
-        CompletableFuture<Void> flush = run(device::flush);
+      try (var device = NbdPipeline.reattach(uri, config, HOST, SteadyTime.env())) {
+        device.flush(error -> assertThat(error).isNull());
+        CompletableFuture<Void> flush = run(() -> device.drain(GiveUp.AFTER));
         second.awaitHeld(1);
         Thread.sleep(limit.multipliedBy(2)); // time for what must not happen
         second.release();

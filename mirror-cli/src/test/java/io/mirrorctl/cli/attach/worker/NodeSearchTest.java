@@ -8,9 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.SteadyTime;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.AttachLock;
-import io.mirrorctl.nbd.Hold;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdPipeline;
@@ -120,21 +118,6 @@ class NodeSearchTest {
 
       assertThatThrownBy(() -> old.drain(GiveUp.AFTER)).isInstanceOf(IOException.class);
       assertThat(disk.peek(0, 1)).containsOnly(0);
-    }
-  }
-
-  @Test
-  void anOverdueRequestIsATimeout() throws Exception {
-    try (NbdPipeline pipeline = connect()) {
-      Hold hold =
-          Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
-      try {
-        pipeline.flush(_ -> {});
-        assertThatThrownBy(() -> pipeline.drain(Duration.ofMillis(10)))
-            .hasFieldOrPropertyWithValue("failure", IoFailure.TIMEOUT);
-      } finally {
-        hold.release();
-      }
     }
   }
 }
