@@ -35,6 +35,7 @@ final class PrintedCommand {
   /** Options of other programs, which the texts name as such. */
   private static final ImmutableSet<String> OF_OTHERS =
       ImmutableSet.of(
+          "--add-exports",
           "--add-opens",
           "--detach",
           "--direct-io",
