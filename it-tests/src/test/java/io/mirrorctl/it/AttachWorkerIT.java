@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.attach.worker.Worker;
+import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Await;
@@ -118,8 +119,13 @@ class AttachWorkerIT {
         .orElseThrow();
   }
 
+  /** Runs the manual's command, with a systemctl that only executes the unit's ExecReload line. */
   private void reload() {
-    Tool.of("kill", "-HUP", supervisor.pid()).run();
+    String systemctl =
+        "systemctl() { [ $1 = reload ] && sed -n s/^ExecReload=//p ../packaging/systemd/${2%vol}.service | sh; }\n";
+    Tool.of("sh", "-c", systemctl + Manual.block("mounting.md", "systemctl reload"))
+        .environment("MAINPID", supervisor.pid())
+        .run();
   }
 
   private void awaitState(String text) {

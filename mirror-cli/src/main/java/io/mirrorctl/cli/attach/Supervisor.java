@@ -1,9 +1,9 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.cli.attach.worker.Backoff;
 import io.mirrorctl.cli.attach.worker.ControlChannel;
 import io.mirrorctl.cli.attach.worker.KernelFile;
+import io.mirrorctl.cli.attach.worker.RetryDelays;
 import io.mirrorctl.cli.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -105,7 +105,7 @@ final class Supervisor implements Closeable {
   }
 
   private void supervise() {
-    var backoff = new Backoff(MAX_RESTART_DELAY);
+    var backoff = new RetryDelays(MAX_RESTART_DELAY);
     try {
       while (!finished.isDone()) {
         long start = env.millis();
@@ -132,7 +132,7 @@ final class Supervisor implements Closeable {
   }
 
   /** Tries the last worker's version and the installed version alternately until one starts. */
-  private void replaceWorker(Backoff backoff) throws InterruptedException {
+  private void replaceWorker(RetryDelays backoff) throws InterruptedException {
     for (boolean installed = false;
         !promoteStandby() && !Await.ends(finished, backoff.next());
         installed = !installed) {

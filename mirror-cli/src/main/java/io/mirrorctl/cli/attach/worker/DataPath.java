@@ -50,13 +50,13 @@ final class DataPath {
   private final Replies replies;
   private final UnflushedChanges changes;
   private final Flushes flushes;
-  private final Queue<Request> queued = new ArrayDeque<>();
-  private final Set<Request> inFlight = new LinkedHashSet<>();
-  private final List<Request> delayed = new ArrayList<>();
-  private final Set<Request> awaitingSpace = new HashSet<>();
+  private final Queue<KernelRequest> queued = new ArrayDeque<>();
+  private final Set<KernelRequest> inFlight = new LinkedHashSet<>();
+  private final List<KernelRequest> delayed = new ArrayList<>();
+  private final Set<KernelRequest> awaitingSpace = new HashSet<>();
 
   private @Nullable NodeConnection node;
-  private @Nullable Request incoming;
+  private @Nullable KernelRequest incoming;
   private KernelChannel.Received intake = KernelChannel.Received.REQUEST;
   private int bytesInFlight;
   private long retryAtMillis;
@@ -75,7 +75,7 @@ final class DataPath {
     log.recover().forEach(this::recover);
   }
 
-  private void recover(Request request) {
+  private void recover(KernelRequest request) {
     switch (request.state) {
       case FREE -> {}
       case RECEIVING -> incoming = request;
@@ -141,8 +141,8 @@ final class DataPath {
     }
   }
 
-  private void accept(Request request) {
-    if (request.kind == Request.Kind.FLUSH) {
+  private void accept(KernelRequest request) {
+    if (request.kind == KernelRequest.Kind.FLUSH) {
       flush(success -> replies.finish(request, success));
     } else if (request.length == 0 || request.length > log.deviceBytes() - request.offset) {
       replies.finish(request, request.length == 0);
@@ -161,11 +161,11 @@ final class DataPath {
     }
   }
 
-  private void start(Request request) {
+  private void start(KernelRequest request) {
     if (request.isChange() && !changes.takeTurn(request)) {
       return;
     }
-    request.progress = Request.Progress.IN_FLIGHT;
+    request.progress = KernelRequest.Progress.IN_FLIGHT;
     request.completedBytes = 0;
     request.generation = changes.generation();
     inFlight.add(request);
@@ -173,7 +173,7 @@ final class DataPath {
     sendNextPart(request);
   }
 
-  private void sendNextPart(Request request) {
+  private void sendNextPart(KernelRequest request) {
     long end = request.isChange() ? request.end() : skipLoggedData(request);
     long offset = request.offset + request.completedBytes;
     if (offset == request.end()) {
@@ -194,17 +194,18 @@ final class DataPath {
     switch (request.kind) {
       case READ -> node.read(offset, log.data(request, offset, length), completion);
       case WRITE -> node.write(offset, log.data(request, offset, length), completion);
-      default -> node.writeZeroes(offset, length, request.kind == Request.Kind.ZERO, completion);
+      default ->
+          node.writeZeroes(offset, length, request.kind == KernelRequest.Kind.ZERO, completion);
     }
   }
 
   /** Advances a read over data that the log supplies, and returns where its next part must end. */
-  private long skipLoggedData(Request read) {
-    List<Request> writes = changes.overlay(read);
+  private long skipLoggedData(KernelRequest read) {
+    List<KernelRequest> writes = changes.overlay(read);
     if (writes.size() > 1) {
       writes.sort(Comparator.comparingLong(write -> write.offset));
     }
-    for (Request write : writes) {
+    for (KernelRequest write : writes) {
       if (write.offset > read.offset + read.completedBytes) {
         return read.gapsOnly ? write.offset : read.end();
       }
@@ -213,14 +214,14 @@ final class DataPath {
     return read.end();
   }
 
-  private void endAttempt(Request request) {
+  private void endAttempt(KernelRequest request) {
     inFlight.remove(request);
     awaitingSpace.remove(request);
     bytesInFlight -= request.dataBytes();
-    request.progress = Request.Progress.QUEUED;
+    request.progress = KernelRequest.Progress.QUEUED;
   }
 
-  private void succeeded(Request request) {
+  private void succeeded(KernelRequest request) {
     endAttempt(request);
     if (request.isChange()) {
       changes.applied(request);
@@ -231,7 +232,7 @@ final class DataPath {
     }
   }
 
-  private void rejected(Request request, DeviceException error) {
+  private void rejected(KernelRequest request, DeviceException error) {
     endAttempt(request);
     // NBD also reports a write beyond the end of a shrunken array as ENOSPC.
     if (error.failure() == IoFailure.NO_SPACE && request.end() <= arrayBytes) {
@@ -253,14 +254,14 @@ final class DataPath {
     }
   }
 
-  private void retryLater(Request request) {
+  private void retryLater(KernelRequest request) {
     if (delayed.isEmpty()) {
       retryAtMillis = env.millis() + RETRY_MILLIS;
     }
     delayed.add(request);
   }
 
-  private void giveUp(Request request, IOException cause) {
+  private void giveUp(KernelRequest request, IOException cause) {
     if (!request.isAcknowledged()) {
       LOG.log(
           System.Logger.Level.WARNING,
@@ -276,7 +277,7 @@ final class DataPath {
     fail(request);
   }
 
-  private void fail(Request request) {
+  private void fail(KernelRequest request) {
     if (request.isChange()) {
       changes.failed(request);
     } else {
@@ -291,7 +292,7 @@ final class DataPath {
   /** Prepares to repeat all requests. The old connection must not complete any more of them. */
   void disconnected(IOException cause) {
     node = null;
-    for (Request request : List.copyOf(inFlight)) {
+    for (KernelRequest request : List.copyOf(inFlight)) {
       endAttempt(request);
       if (recordStall(request)) {
         giveUp(request, cause);
@@ -307,12 +308,12 @@ final class DataPath {
     queued.addAll(delayed);
     delayed.clear();
     awaitingSpace.clear();
-    queued.removeIf(Request::isChange);
+    queued.removeIf(KernelRequest::isChange);
     changes.replay();
   }
 
   /** Returns whether the request itself appears to end the connections, as a bad sector can. */
-  private boolean recordStall(Request request) {
+  private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;
     if (waited < STALL_MILLIS) {
       return false;

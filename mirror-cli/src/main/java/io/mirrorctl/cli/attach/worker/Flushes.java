@@ -71,7 +71,7 @@ final class Flushes {
       if (changes.isReplaying()) {
         return;
       }
-      List<Request> covered = changes.flushable();
+      List<KernelRequest> covered = changes.flushable();
       if (covered.isEmpty()) { // This is always the case without a connection.
         finish(!changes.hasRefused());
       } else {
@@ -80,7 +80,7 @@ final class Flushes {
     }
   }
 
-  private void send(NodeConnection node, List<Request> covered) {
+  private void send(NodeConnection node, List<KernelRequest> covered) {
     boolean coversAll = !changes.hasRefused();
     long start = env.millis();
     inFlight = true;

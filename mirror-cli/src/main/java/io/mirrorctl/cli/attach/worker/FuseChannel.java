@@ -68,8 +68,8 @@ public final class FuseChannel implements KernelChannel {
   private final ByteBuffer memory;
   private final Geometry geometry;
   private final IoVector vector = new IoVector();
-  private final ByteBuffer reply = Libc.struct(128);
-  private final long replyAddress = Libc.address(reply);
+  private final ByteBuffer reply = SystemCall.struct(128);
+  private final long replyAddress = SystemCall.address(reply);
 
   FuseChannel(KernelFile kernel, RequestLog log, Geometry geometry) {
     this.kernel = kernel;
@@ -85,9 +85,9 @@ public final class FuseChannel implements KernelChannel {
         "fd=%s,rootmode=%o,user_id=0,group_id=0,max_read=%s"
             .formatted(kernel.descriptor(), REGULAR_FILE, MAX_BYTES);
     try (Arena arena = Arena.ofConfined()) {
-      Libc.check(
+      SystemCall.check(
           "mounting " + file,
-          Libc.MOUNT.call(
+          SystemCall.MOUNT.call(
               arena.allocateFrom("mirrorctl").address(),
               arena.allocateFrom(file.toString()).address(),
               arena.allocateFrom("fuse").address(),
@@ -101,7 +101,7 @@ public final class FuseChannel implements KernelChannel {
   }
 
   @Override
-  public Received receive(Request request) {
+  public Received receive(KernelRequest request) {
     int message = log.messageStart(request);
     while (true) {
       if (memory.getInt(message) == 0) { // A message starts with its length.
@@ -110,12 +110,12 @@ public final class FuseChannel implements KernelChannel {
         }
         vector.set(
             log.address(message), MESSAGE_BYTES, log.address(log.dataStart(request)), MAX_BYTES);
-        int result = Libc.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+        int result = SystemCall.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
         if (result < 0) {
           memory.putInt(message, 0);
           return switch (-result) {
-            case Libc.EAGAIN, Libc.ENOENT -> Received.NOTHING;
-            case Libc.ENODEV -> Received.CLOSED;
+            case SystemCall.EAGAIN, SystemCall.ENOENT -> Received.NOTHING;
+            case SystemCall.ENODEV -> Received.CLOSED;
             default ->
                 throw new IllegalStateException(
                     "reading a FUSE request failed with errno " + -result);
@@ -131,20 +131,20 @@ public final class FuseChannel implements KernelChannel {
   }
 
   /** Returns false if the message needs no I/O on the array. */
-  private boolean parse(Request request, int message) {
+  private boolean parse(KernelRequest request, int message) {
     request.offset = memory.getLong(message + OFFSET);
     request.length = memory.getInt(message + LENGTH);
     switch (memory.getInt(message + OPCODE)) {
       case READ -> {
-        request.kind = Request.Kind.READ;
+        request.kind = KernelRequest.Kind.READ;
         request.length = Math.clamp(log.deviceBytes() - request.offset, 0, request.length);
         boolean _ = log.place(request, request.dataBytes()); // A smaller gap may be enough.
       }
-      case WRITE -> request.kind = Request.Kind.WRITE;
-      case FSYNC -> request.kind = Request.Kind.FLUSH;
+      case WRITE -> request.kind = KernelRequest.Kind.WRITE;
+      case FSYNC -> request.kind = KernelRequest.Kind.FLUSH;
       case FALLOCATE -> {
         int mode = memory.getInt(message + MODE) & ~KEEP_SIZE;
-        request.kind = mode == ZERO_RANGE ? Request.Kind.ZERO : Request.Kind.DISCARD;
+        request.kind = mode == ZERO_RANGE ? KernelRequest.Kind.ZERO : KernelRequest.Kind.DISCARD;
         request.length = memory.getLong(message + LENGTH);
         return mode == ZERO_RANGE || (mode == PUNCH_HOLE && geometry.discards());
       }
@@ -155,7 +155,7 @@ public final class FuseChannel implements KernelChannel {
     return true;
   }
 
-  private void answerLocally(Request request, int message) {
+  private void answerLocally(KernelRequest request, int message) {
     reply.position(REPLY_HEADER_BYTES);
     int errno = 0;
     switch (memory.getInt(message + OPCODE)) {
@@ -168,37 +168,37 @@ public final class FuseChannel implements KernelChannel {
       case STATFS -> putStatistics();
       case OPEN -> reply.putLong(0).putInt(DIRECT_IO | PARALLEL_DIRECT_WRITES).putInt(0);
       case RELEASE -> {}
-      case FALLOCATE -> errno = Libc.EOPNOTSUPP;
-      default -> errno = Libc.ENOSYS;
+      case FALLOCATE -> errno = SystemCall.EOPNOTSUPP;
+      default -> errno = SystemCall.ENOSYS;
     }
     send(request, errno, 0);
   }
 
   @Override
-  public boolean reply(Request request) {
+  public boolean reply(KernelRequest request) {
     reply.position(REPLY_HEADER_BYTES);
-    if (request.errno == 0 && request.kind == Request.Kind.WRITE) {
+    if (request.errno == 0 && request.kind == KernelRequest.Kind.WRITE) {
       reply.putInt(request.dataBytes()).putInt(0);
     }
     send(
         request,
         request.errno,
-        request.errno == 0 && request.kind == Request.Kind.READ ? request.dataBytes() : 0);
+        request.errno == 0 && request.kind == KernelRequest.Kind.READ ? request.dataBytes() : 0);
     return true;
   }
 
   @Override
-  public boolean isReplyStarted(Request request) {
+  public boolean isReplyStarted(KernelRequest request) {
     return false;
   }
 
-  private void send(Request request, int errno, int dataBytes) {
+  private void send(KernelRequest request, int errno, int dataBytes) {
     long unique = memory.getLong(log.messageStart(request) + UNIQUE);
     reply.putInt(0, reply.position() + dataBytes).putInt(4, -errno).putLong(UNIQUE, unique);
     vector.set(replyAddress, reply.position(), log.address(log.dataStart(request)), dataBytes);
-    int result = Libc.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
     checkState(
-        result >= 0 || result == -Libc.ENOENT || result == -Libc.ENODEV,
+        result >= 0 || result == -SystemCall.ENOENT || result == -SystemCall.ENODEV,
         "a FUSE reply failed with errno %s",
         -result);
   }

@@ -18,11 +18,11 @@ interface KernelChannel {
   }
 
   /** Starts or continues to receive a request. */
-  Received receive(Request request);
+  Received receive(KernelRequest request);
 
   /** Starts or continues to send a reply. Returns false if the channel is full. */
-  boolean reply(Request request);
+  boolean reply(KernelRequest request);
 
   /** Returns whether part of a reply has been sent, so that no other reply may precede the rest. */
-  boolean isReplyStarted(Request request);
+  boolean isReplyStarted(KernelRequest request);
 }

@@ -34,25 +34,26 @@ public record KernelFile(int descriptor) implements Closeable {
     try (Arena arena = Arena.ofConfined()) {
       long name = arena.allocateFrom(device.toString()).address();
       return new KernelFile(
-          Libc.check(
-              "opening " + device, Libc.OPEN.call(name, O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)));
+          SystemCall.check(
+              "opening " + device, SystemCall.OPEN.call(name, O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)));
     }
   }
 
   /** Opens a netlink socket for one of the {@code NETLINK_*} protocols. */
   public static KernelFile netlink(int protocol) throws IOException {
     return new KernelFile(
-        Libc.check(
+        SystemCall.check(
             "opening a netlink socket",
-            Libc.SOCKET.call(AF_NETLINK, SOCK_RAW | O_CLOEXEC, protocol)));
+            SystemCall.SOCKET.call(AF_NETLINK, SOCK_RAW | O_CLOEXEC, protocol)));
   }
 
   /** Creates two connected stream sockets. */
   public static List<KernelFile> socketPair() throws IOException {
-    ByteBuffer pair = Libc.struct(8);
-    Libc.check(
+    ByteBuffer pair = SystemCall.struct(8);
+    SystemCall.check(
         "creating a socket pair",
-        Libc.SOCKETPAIR.call(AF_UNIX, SOCK_STREAM | O_CLOEXEC, 0, Libc.address(pair), 0));
+        SystemCall.SOCKETPAIR.call(
+            AF_UNIX, SOCK_STREAM | O_CLOEXEC, 0, SystemCall.address(pair), 0));
     var ends = List.of(new KernelFile(pair.getInt(0)), new KernelFile(pair.getInt(4)));
     ends.forEach(KernelFile::enlargeSendBuffer);
     return ends;
@@ -63,9 +64,10 @@ public record KernelFile(int descriptor) implements Closeable {
     try (Arena arena = Arena.ofConfined()) {
       var file =
           new KernelFile(
-              Libc.check(
+              SystemCall.check(
                   "creating " + name,
-                  Libc.MEMFD_CREATE.call(arena.allocateFrom(name).address(), MFD_CLOEXEC, 0)));
+                  SystemCall.MEMFD_CREATE.call(
+                      arena.allocateFrom(name).address(), MFD_CLOEXEC, 0)));
       Files.setPosixFilePermissions(file.path(), PosixFilePermissions.fromString("rw-------"));
       return file;
     }
@@ -90,30 +92,33 @@ public record KernelFile(int descriptor) implements Closeable {
   void enlargeSendBuffer() {
     try (Arena arena = Arena.ofConfined()) {
       long value = arena.allocateFrom(ValueLayout.JAVA_INT, SEND_BUFFER_BYTES).address();
-      int _ = Libc.SETSOCKOPT.call(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, value, Integer.BYTES);
+      int _ =
+          SystemCall.SETSOCKOPT.call(descriptor, SOL_SOCKET, SO_SNDBUFFORCE, value, Integer.BYTES);
     }
   }
 
   /** Makes another descriptor refer to this file, and closes this descriptor. */
   public void moveTo(KernelFile target) throws IOException {
-    int result = Libc.DUP2.call(descriptor, target.descriptor, 0);
+    int result = SystemCall.DUP2.call(descriptor, target.descriptor, 0);
     close();
-    Libc.check("duplicating a descriptor", result);
+    SystemCall.check("duplicating a descriptor", result);
   }
 
   /** Reads one message and returns its length. */
   public int receive(MemorySegment into) throws IOException {
-    return Libc.check(
-        "reading from the kernel", Libc.READ.call(descriptor, into.address(), into.byteSize()));
+    return SystemCall.check(
+        "reading from the kernel",
+        SystemCall.READ.call(descriptor, into.address(), into.byteSize()));
   }
 
   /** Sends the first bytes of a segment as one message. */
   public void send(MemorySegment from, int length) throws IOException {
-    Libc.check("writing to the kernel", Libc.WRITE.call(descriptor, from.address(), length));
+    SystemCall.check(
+        "writing to the kernel", SystemCall.WRITE.call(descriptor, from.address(), length));
   }
 
   @Override
   public void close() {
-    int _ = Libc.CLOSE.call(descriptor, 0, 0);
+    int _ = SystemCall.CLOSE.call(descriptor, 0, 0);
   }
 }

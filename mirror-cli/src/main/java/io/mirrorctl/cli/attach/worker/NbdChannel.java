@@ -48,9 +48,9 @@ final class NbdChannel implements KernelChannel {
   }
 
   @Override
-  public Received receive(Request request) {
+  public Received receive(KernelRequest request) {
     int message = log.messageStart(request);
-    if (!transfer(Libc.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, 0)) {
+    if (!transfer(SystemCall.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, 0)) {
       return incomplete();
     }
     checkState(
@@ -65,7 +65,8 @@ final class NbdChannel implements KernelChannel {
     if (transferred(request) == Nbd.REQUEST_BYTES && !log.place(request, request.dataBytes())) {
       return Received.NO_ROOM;
     }
-    return transfer(Libc.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, payloadBytes(request))
+    return transfer(
+            SystemCall.RECVMMSG, request, 0, HEADER, Nbd.REQUEST_BYTES, payloadBytes(request))
         ? Received.REQUEST
         : incomplete();
   }
@@ -74,41 +75,43 @@ final class NbdChannel implements KernelChannel {
     return closed ? Received.CLOSED : Received.NOTHING;
   }
 
-  private static Request.Kind kind(int command, int flags) {
+  private static KernelRequest.Kind kind(int command, int flags) {
     return switch (command) {
-      case Nbd.CMD_READ -> Request.Kind.READ;
-      case Nbd.CMD_WRITE -> Request.Kind.WRITE;
-      case Nbd.CMD_FLUSH -> Request.Kind.FLUSH;
-      case Nbd.CMD_TRIM -> Request.Kind.DISCARD;
+      case Nbd.CMD_READ -> KernelRequest.Kind.READ;
+      case Nbd.CMD_WRITE -> KernelRequest.Kind.WRITE;
+      case Nbd.CMD_FLUSH -> KernelRequest.Kind.FLUSH;
+      case Nbd.CMD_TRIM -> KernelRequest.Kind.DISCARD;
       case Nbd.CMD_WRITE_ZEROES ->
-          (flags & Nbd.CMD_FLAG_NO_HOLE) != 0 ? Request.Kind.ZERO : Request.Kind.DISCARD;
+          (flags & Nbd.CMD_FLAG_NO_HOLE) != 0
+              ? KernelRequest.Kind.ZERO
+              : KernelRequest.Kind.DISCARD;
       default ->
           throw new IllegalStateException("the kernel sent the unknown NBD command " + command);
     };
   }
 
   @Override
-  public boolean reply(Request request) {
+  public boolean reply(KernelRequest request) {
     int message = log.messageStart(request);
     wire.putInt(message + REPLY, Nbd.SIMPLE_REPLY_MAGIC).putInt(message + REPLY + 4, request.errno);
     wire.putLong(message + REPLY + 8, wire.getLong(message + COOKIE));
     int dataBytes =
-        request.errno == 0 && request.kind == Request.Kind.READ ? request.dataBytes() : 0;
+        request.errno == 0 && request.kind == KernelRequest.Kind.READ ? request.dataBytes() : 0;
     int before = Nbd.REQUEST_BYTES + payloadBytes(request);
-    return transfer(Libc.SENDMMSG, request, before, REPLY, Nbd.SIMPLE_REPLY_BYTES, dataBytes)
+    return transfer(SystemCall.SENDMMSG, request, before, REPLY, Nbd.SIMPLE_REPLY_BYTES, dataBytes)
         || closed;
   }
 
   @Override
-  public boolean isReplyStarted(Request request) {
+  public boolean isReplyStarted(KernelRequest request) {
     return transferred(request) > Nbd.REQUEST_BYTES + payloadBytes(request);
   }
 
-  private static int payloadBytes(Request request) {
-    return request.kind == Request.Kind.WRITE ? request.dataBytes() : 0;
+  private static int payloadBytes(KernelRequest request) {
+    return request.kind == KernelRequest.Kind.WRITE ? request.dataBytes() : 0;
   }
 
-  private int transferred(Request request) {
+  private int transferred(KernelRequest request) {
     int message = log.messageStart(request);
     return memory.getInt(message + EARLIER_BYTES) + memory.getInt(message + MSG_LEN);
   }
@@ -119,7 +122,12 @@ final class NbdChannel implements KernelChannel {
    * @param before the number of bytes that this slot transfers before the header
    */
   private boolean transfer(
-      Libc call, Request request, int before, int header, int headerBytes, int dataBytes) {
+      SystemCall call,
+      KernelRequest request,
+      int before,
+      int header,
+      int headerBytes,
+      int dataBytes) {
     int message = log.messageStart(request);
     int total = transferred(request);
     int end = before + headerBytes + dataBytes;
@@ -140,11 +148,11 @@ final class NbdChannel implements KernelChannel {
     int result =
         call.call(socket.descriptor(), log.address(message), 1, MSG_DONTWAIT | MSG_NOSIGNAL, 0);
     closed |=
-        result == -Libc.EPIPE
-            || result == -Libc.ECONNRESET
+        result == -SystemCall.EPIPE
+            || result == -SystemCall.ECONNRESET
             || (result > 0 && transferred(request) == total);
     checkState(
-        closed || result > 0 || result == -Libc.EAGAIN,
+        closed || result > 0 || result == -SystemCall.EAGAIN,
         "the kernel's NBD socket failed with errno %s",
         -result);
     return transferred(request) == end;

@@ -36,7 +36,7 @@ public final class NodeSearch {
   private final NbdClientConfig client;
   private final Env env;
   private final SameArray array = new SameArray();
-  private final Backoff backoff = new Backoff(MAX_DELAY);
+  private final RetryDelays backoff = new RetryDelays(MAX_DELAY);
   private long foundMillis;
 
   NodeSearch(WorkerConfig config, Env env) throws IOException {

@@ -15,14 +15,14 @@ final class Poller {
   private static final int POLLIN = 1;
   private static final int POLLOUT = 4;
 
-  private final ByteBuffer entries = Libc.struct(24);
-  private final long address = Libc.address(entries);
-  private final ByteBuffer one = Libc.struct(8).putLong(0, 1);
-  private final ByteBuffer count = Libc.struct(8);
+  private final ByteBuffer entries = SystemCall.struct(24);
+  private final long address = SystemCall.address(entries);
+  private final ByteBuffer one = SystemCall.struct(8).putLong(0, 1);
+  private final ByteBuffer count = SystemCall.struct(8);
   private final int wakeup;
 
   Poller() throws IOException {
-    wakeup = Libc.check("creating an eventfd", Libc.EVENTFD.call(0, 0, 0));
+    wakeup = SystemCall.check("creating an eventfd", SystemCall.EVENTFD.call(0, 0, 0));
     watch(WAKEUP, wakeup, true, false);
   }
 
@@ -32,9 +32,9 @@ final class Poller {
   }
 
   void await(int millis) throws IOException {
-    Libc.check("poll", Libc.POLL.call(address, 3, millis));
+    SystemCall.check("poll", SystemCall.POLL.call(address, 3, millis));
     if (isReadable(WAKEUP)) {
-      int _ = Libc.READ.call(wakeup, Libc.address(count), Long.BYTES);
+      int _ = SystemCall.READ.call(wakeup, SystemCall.address(count), Long.BYTES);
     }
   }
 
@@ -45,6 +45,6 @@ final class Poller {
 
   /** Ends the current or the next wait. Any thread may call this. */
   void wakeUp() {
-    int _ = Libc.WRITE.call(wakeup, Libc.address(one), Long.BYTES);
+    int _ = SystemCall.WRITE.call(wakeup, SystemCall.address(one), Long.BYTES);
   }
 }

@@ -11,10 +11,10 @@ final class RangeIndex {
   /** A prime spreads the regular strides of file system metadata over all buckets. */
   private static final int BUCKETS = 8191;
 
-  private static final Comparator<Request> OLDEST_FIRST =
+  private static final Comparator<KernelRequest> OLDEST_FIRST =
       Comparator.comparingLong(request -> request.sequence);
 
-  private final List<List<Request>> buckets = new ArrayList<>(BUCKETS);
+  private final List<List<KernelRequest>> buckets = new ArrayList<>(BUCKETS);
 
   RangeIndex() {
     for (int i = 0; i < BUCKETS; i++) {
@@ -22,24 +22,24 @@ final class RangeIndex {
     }
   }
 
-  void add(Request request) {
+  void add(KernelRequest request) {
     for (int i = span(request) - 1; i >= 0; i--) {
       buckets.get(bucket(request.offset, i)).add(request);
     }
   }
 
-  void remove(Request request) {
+  void remove(KernelRequest request) {
     for (int i = span(request) - 1; i >= 0; i--) {
       buckets.get(bucket(request.offset, i)).remove(request);
     }
   }
 
   /** Returns the other requests that overlap this one, oldest first. */
-  List<Request> overlapping(Request request) {
-    List<Request> found = new ArrayList<>();
+  List<KernelRequest> overlapping(KernelRequest request) {
+    List<KernelRequest> found = new ArrayList<>();
     for (int i = span(request) - 1; i >= 0; i--) {
       int bucket = bucket(request.offset, i);
-      for (Request other : buckets.get(bucket)) {
+      for (KernelRequest other : buckets.get(bucket)) {
         // A pair can share many buckets. It counts only in the one where the overlap starts.
         if (other != request
             && other.overlaps(request)
@@ -54,7 +54,7 @@ final class RangeIndex {
     return found;
   }
 
-  private static int span(Request request) {
+  private static int span(KernelRequest request) {
     return (int)
         Math.min(
             BUCKETS, ((request.end() - 1) >> REGION_SHIFT) - (request.offset >> REGION_SHIFT) + 1);

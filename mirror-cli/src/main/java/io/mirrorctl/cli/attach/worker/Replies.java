@@ -10,7 +10,7 @@ import java.util.Deque;
 final class Replies {
   private final RequestLog log;
   private final KernelChannel kernel;
-  private final Deque<Request> unsent = new ArrayDeque<>();
+  private final Deque<KernelRequest> unsent = new ArrayDeque<>();
 
   Replies(RequestLog log, KernelChannel kernel) {
     this.log = log;
@@ -18,7 +18,7 @@ final class Replies {
   }
 
   /** Queues a reply that an earlier worker had decided on. */
-  void recover(Request request) {
+  void recover(KernelRequest request) {
     if (kernel.isReplyStarted(request)) {
       unsent.addFirst(request);
     } else {
@@ -27,29 +27,32 @@ final class Replies {
   }
 
   /** Answers a write that must stay in the log. */
-  void acknowledge(Request write) {
+  void acknowledge(KernelRequest write) {
     write.errno = 0;
-    log.transition(write, Request.State.ACKNOWLEDGING);
+    log.transition(write, KernelRequest.State.ACKNOWLEDGING);
     unsent.add(write);
   }
 
   /** Ensures that a request is never executed again, and answers it unless that has been done. */
-  void finish(Request request, boolean success) {
-    if (request.state == Request.State.PENDING) {
-      request.errno = success ? 0 : Libc.EIO;
+  void finish(KernelRequest request, boolean success) {
+    if (request.state == KernelRequest.State.PENDING) {
+      request.errno = success ? 0 : SystemCall.EIO;
       unsent.add(request);
     }
     log.transition(
         request,
-        request.state == Request.State.ACKNOWLEDGED ? Request.State.FREE : Request.State.REPLYING);
+        request.state == KernelRequest.State.ACKNOWLEDGED
+            ? KernelRequest.State.FREE
+            : KernelRequest.State.REPLYING);
   }
 
   /** Sends as many replies as the kernel accepts. */
   void send() {
     while (!unsent.isEmpty() && kernel.reply(unsent.peek())) {
-      Request request = unsent.remove();
+      KernelRequest request = unsent.remove();
       log.transition(
-          request, request.isAcknowledged() ? Request.State.ACKNOWLEDGED : Request.State.FREE);
+          request,
+          request.isAcknowledged() ? KernelRequest.State.ACKNOWLEDGED : KernelRequest.State.FREE);
     }
   }
 

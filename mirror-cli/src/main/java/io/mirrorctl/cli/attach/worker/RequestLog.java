@@ -71,7 +71,7 @@ public final class RequestLog {
    */
   RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
     this.memory = memory.order(ByteOrder.nativeOrder());
-    this.address = Libc.address(memory);
+    this.address = SystemCall.address(memory);
     this.afterTransition = afterTransition;
     if (memory.capacity() != BYTES || memory.getLong(0) != LAYOUT) {
       throw new IOException(
@@ -93,7 +93,7 @@ public final class RequestLog {
   }
 
   static ByteBuffer header(long deviceBytes) {
-    return Libc.struct(PAGE_BYTES).putLong(0, LAYOUT).putLong(DEVICE_BYTES, deviceBytes);
+    return SystemCall.struct(PAGE_BYTES).putLong(0, LAYOUT).putLong(DEVICE_BYTES, deviceBytes);
   }
 
   /** Maps a log without changing it. Another worker may still be using it. */
@@ -109,7 +109,7 @@ public final class RequestLog {
 
   /** The kernel fails a request if SIGKILL interrupts a page fault while it copies that request. */
   private void populate() {
-    if (Libc.MLOCK.call(address, BYTES, 0) < 0) {
+    if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
       System.getLogger(RequestLog.class.getName())
           .log(
               System.Logger.Level.WARNING,
@@ -122,13 +122,13 @@ public final class RequestLog {
   }
 
   /** Takes over the log and returns the requests that it holds, oldest first. */
-  List<Request> recover() {
-    List<Request> found = new ArrayList<>();
+  List<KernelRequest> recover() {
+    List<KernelRequest> found = new ArrayList<>();
     for (int slot = 0; slot < TOTAL; slot++) {
-      if (memory.getInt(start(slot) + STATE) != Request.State.FREE.ordinal()) {
-        Request request = load(slot);
+      if (memory.getInt(start(slot) + STATE) != KernelRequest.State.FREE.ordinal()) {
+        KernelRequest request = load(slot);
         usedSlots.set(slot);
-        if (request.state != Request.State.RECEIVING) {
+        if (request.state != KernelRequest.State.RECEIVING) {
           usedPages.set(request.page, request.page + request.pages());
           lastSequence = Math.max(lastSequence, request.sequence);
         }
@@ -139,11 +139,11 @@ public final class RequestLog {
     return found;
   }
 
-  private Request load(int slot) {
+  private KernelRequest load(int slot) {
     int at = start(slot);
-    var request = new Request(slot);
-    request.state = Request.State.values()[memory.getInt(at + STATE)];
-    request.kind = Request.Kind.values()[memory.getInt(at + KIND)];
+    var request = new KernelRequest(slot);
+    request.state = KernelRequest.State.values()[memory.getInt(at + STATE)];
+    request.kind = KernelRequest.Kind.values()[memory.getInt(at + KIND)];
     request.page = memory.getInt(at + PAGE);
     request.errno = memory.getInt(at + ERRNO);
     request.sequence = memory.getLong(at + SEQUENCE);
@@ -153,7 +153,7 @@ public final class RequestLog {
   }
 
   /** Returns a zeroed slot for the next message, or null if none is free. */
-  @Nullable Request allocate() {
+  @Nullable KernelRequest allocate() {
     int slot = usedSlots.nextClearBit(0);
     if (slot == TOTAL) {
       return null;
@@ -162,13 +162,13 @@ public final class RequestLog {
     for (int at = 0; at < SLOT_BYTES; at += Long.BYTES) {
       memory.putLong(start(slot) + at, 0);
     }
-    var request = new Request(slot);
-    transition(request, Request.State.RECEIVING);
+    var request = new KernelRequest(slot);
+    transition(request, KernelRequest.State.RECEIVING);
     return request;
   }
 
   /** Finds free pages for the one request that is being received. Returns false if it cannot. */
-  boolean place(Request request, int bytes) {
+  boolean place(KernelRequest request, int bytes) {
     int pages = Math.ceilDiv(bytes, PAGE_BYTES);
     int first = usedPages.nextClearBit(0);
     while (first + pages <= TOTAL) {
@@ -184,43 +184,43 @@ public final class RequestLog {
   }
 
   /** Gives a completely received request its sequence number and its pages. */
-  void commit(Request request) {
+  void commit(KernelRequest request) {
     int at = start(request.slot);
     request.sequence = ++lastSequence;
     memory.putInt(at + KIND, request.kind.ordinal()).putLong(at + SEQUENCE, request.sequence);
     memory.putLong(at + OFFSET, request.offset).putLong(at + LENGTH, request.length);
     usedPages.set(request.page, request.page + request.pages());
-    transition(request, Request.State.PENDING);
+    transition(request, KernelRequest.State.PENDING);
   }
 
-  void transition(Request request, Request.State state) {
+  void transition(KernelRequest request, KernelRequest.State state) {
     int at = start(request.slot);
     memory.putInt(at + ERRNO, request.errno);
     VarHandle.releaseFence();
     memory.putInt(at + STATE, state.ordinal());
     VarHandle.releaseFence();
     request.state = state;
-    if (state == Request.State.FREE) {
+    if (state == KernelRequest.State.FREE) {
       usedSlots.clear(request.slot);
       usedPages.clear(request.page, request.page + request.pages());
     }
     afterTransition.run();
   }
 
-  boolean isInReserve(Request request) {
+  boolean isInReserve(KernelRequest request) {
     return request.slot >= CAPACITY || request.page + request.pages() > CAPACITY;
   }
 
   /** Returns the part of a request's data that belongs to a range of the device. */
-  ByteBuffer data(Request request, long offset, int length) {
+  ByteBuffer data(KernelRequest request, long offset, int length) {
     return memory.slice(dataStart(request) + (int) (offset - request.offset), length);
   }
 
   /** Copies the effect of a change into the overlapping part of another request's data. */
-  void copyOverlap(Request change, Request target) {
+  void copyOverlap(KernelRequest change, KernelRequest target) {
     long from = Math.max(change.offset, target.offset);
     int length = (int) (Math.min(change.end(), target.end()) - from);
-    if (change.kind == Request.Kind.WRITE) {
+    if (change.kind == KernelRequest.Kind.WRITE) {
       data(target, from, length).put(data(change, from, length));
     } else {
       MemorySegment.ofBuffer(data(target, from, length)).fill((byte) 0);
@@ -236,11 +236,11 @@ public final class RequestLog {
   }
 
   /** Returns the index of the 120 bytes of a slot that belong to the {@link KernelChannel}. */
-  int messageStart(Request request) {
+  int messageStart(KernelRequest request) {
     return start(request.slot) + MESSAGE;
   }
 
-  int dataStart(Request request) {
+  int dataStart(KernelRequest request) {
     return DATA_START + request.page * PAGE_BYTES;
   }
 

@@ -22,36 +22,36 @@ import java.util.function.Consumer;
 final class UnflushedChanges {
   private final RequestLog log;
   private final Replies replies;
-  private final Consumer<Request> enqueue;
-  private final Set<Request> all = new LinkedHashSet<>();
+  private final Consumer<KernelRequest> enqueue;
+  private final Set<KernelRequest> all = new LinkedHashSet<>();
   private final RangeIndex index = new RangeIndex();
 
   /** Acknowledged writes that are being sent again. */
-  private final Set<Request> replaying = new LinkedHashSet<>();
+  private final Set<KernelRequest> replaying = new LinkedHashSet<>();
 
-  private final Set<Request> refused = new LinkedHashSet<>();
+  private final Set<KernelRequest> refused = new LinkedHashSet<>();
 
   /** Applied changes that are answered only when they are durable. */
-  private final Set<Request> writeThrough = new LinkedHashSet<>();
+  private final Set<KernelRequest> writeThrough = new LinkedHashSet<>();
 
   private int appliedPages;
   private long generation;
 
-  UnflushedChanges(RequestLog log, Replies replies, Consumer<Request> enqueue) {
+  UnflushedChanges(RequestLog log, Replies replies, Consumer<KernelRequest> enqueue) {
     this.log = log;
     this.replies = replies;
     this.enqueue = enqueue;
   }
 
   /** Adds a change that is newer than all others. */
-  void add(Request change) {
+  void add(KernelRequest change) {
     all.add(change);
     index.add(change);
     queue(change);
   }
 
-  private void queue(Request change) {
-    change.progress = Request.Progress.QUEUED;
+  private void queue(KernelRequest change) {
+    change.progress = KernelRequest.Progress.QUEUED;
     if (change.isAcknowledged()) {
       change.replayed = true;
       replaying.add(change);
@@ -62,12 +62,13 @@ final class UnflushedChanges {
   /**
    * Returns whether a change may be sent. If not, it is queued again when its turn may have come.
    */
-  boolean takeTurn(Request change) {
-    List<Request> others = index.overlapping(change);
+  boolean takeTurn(KernelRequest change) {
+    List<KernelRequest> others = index.overlapping(change);
     for (int i = others.size() - 1; i >= 0; i--) {
-      Request other = others.get(i);
-      if (other.progress == Request.Progress.IN_FLIGHT
-          || (other.progress == Request.Progress.QUEUED && other.sequence < change.sequence)) {
+      KernelRequest other = others.get(i);
+      if (other.progress == KernelRequest.Progress.IN_FLIGHT
+          || (other.progress == KernelRequest.Progress.QUEUED
+              && other.sequence < change.sequence)) {
         other.waiters.add(change);
         return false;
       }
@@ -75,23 +76,23 @@ final class UnflushedChanges {
     return true;
   }
 
-  private void endTurn(Request change) {
+  private void endTurn(KernelRequest change) {
     replaying.remove(change);
     change.waiters.forEach(enqueue);
     change.waiters.clear();
   }
 
   /** Records that the node has executed a change. */
-  void applied(Request change) {
-    change.progress = Request.Progress.APPLIED;
-    change.firstRefusalMillis = Request.NEVER;
+  void applied(KernelRequest change) {
+    change.progress = KernelRequest.Progress.APPLIED;
+    change.firstRefusalMillis = KernelRequest.NEVER;
     appliedPages += change.pages();
-    if (change.kind != Request.Kind.WRITE || log.isInReserve(change)) {
+    if (change.kind != KernelRequest.Kind.WRITE || log.isInReserve(change)) {
       writeThrough.add(change);
     } else if (!change.isAcknowledged()) {
       replies.acknowledge(change);
     }
-    for (Request older : index.overlapping(change)) {
+    for (KernelRequest older : index.overlapping(change)) {
       if (older.sequence < change.sequence && older.isAcknowledged()) {
         supersede(older, change);
       }
@@ -99,20 +100,20 @@ final class UnflushedChanges {
     endTurn(change);
   }
 
-  private void supersede(Request older, Request newer) {
+  private void supersede(KernelRequest older, KernelRequest newer) {
     boolean hidden =
         newer.isAcknowledged() && newer.offset <= older.offset && older.end() <= newer.end();
-    if (hidden && older.progress != Request.Progress.QUEUED) {
+    if (hidden && older.progress != KernelRequest.Progress.QUEUED) {
       remove(older, true);
-    } else if (older.progress != Request.Progress.APPLIED) {
+    } else if (older.progress != KernelRequest.Progress.APPLIED) {
       log.copyOverlap(newer, older);
     }
   }
 
   /** Fails a change. An acknowledged write is kept, because the log may have its only copy. */
-  void failed(Request change) {
+  void failed(KernelRequest change) {
     if (change.isAcknowledged()) {
-      change.progress = Request.Progress.REFUSED;
+      change.progress = KernelRequest.Progress.REFUSED;
       refused.add(change);
     } else {
       remove(change, false);
@@ -120,22 +121,22 @@ final class UnflushedChanges {
     endTurn(change);
   }
 
-  private void remove(Request change, boolean success) {
+  private void remove(KernelRequest change, boolean success) {
     if (all.remove(change)) {
       index.remove(change);
       refused.remove(change);
       writeThrough.remove(change);
-      appliedPages -= change.progress == Request.Progress.APPLIED ? change.pages() : 0;
+      appliedPages -= change.progress == KernelRequest.Progress.APPLIED ? change.pages() : 0;
       generation += change.replayed ? 1 : 0;
       replies.finish(change, success);
     }
   }
 
   /** Returns the changes that a flush would cover if it were sent now, oldest first. */
-  List<Request> flushable() {
-    List<Request> covered = new ArrayList<>();
-    for (Request change : all) {
-      if (change.progress == Request.Progress.APPLIED) {
+  List<KernelRequest> flushable() {
+    List<KernelRequest> covered = new ArrayList<>();
+    for (KernelRequest change : all) {
+      if (change.progress == KernelRequest.Progress.APPLIED) {
         covered.add(change);
       }
     }
@@ -143,8 +144,8 @@ final class UnflushedChanges {
   }
 
   /** Removes the changes that a successful flush has covered. */
-  void retire(List<Request> covered) {
-    for (Request change : covered) {
+  void retire(List<KernelRequest> covered) {
+    for (KernelRequest change : covered) {
       remove(change, true);
     }
   }
@@ -153,9 +154,9 @@ final class UnflushedChanges {
   void replay() {
     appliedPages = 0;
     writeThrough.clear();
-    for (Request change : all) {
+    for (KernelRequest change : all) {
       change.waiters.clear();
-      if (change.progress != Request.Progress.REFUSED) {
+      if (change.progress != KernelRequest.Progress.REFUSED) {
         queue(change);
       }
     }
@@ -179,8 +180,8 @@ final class UnflushedChanges {
    * Copies acknowledged writes into a read's data and returns them. The disks may have lost these
    * writes, which only the next flush would reveal.
    */
-  List<Request> overlay(Request read) {
-    List<Request> writes = all.isEmpty() ? List.of() : index.overlapping(read);
+  List<KernelRequest> overlay(KernelRequest read) {
+    List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
     if (!writes.isEmpty()) {
       writes.removeIf(change -> !change.isAcknowledged());
       writes.forEach(write -> log.copyOverlap(write, read));

@@ -41,7 +41,7 @@ public final class Worker {
     Thread.setDefaultUncaughtExceptionHandler((_, error) -> crash(error));
     // These signals may be sent to a whole session, but the supervisor needs a worker to unmount.
     for (int signal : new int[] {SIGHUP, SIGINT, SIGTERM}) {
-      int _ = Libc.SIGNAL.call(signal, SIG_IGN, 0);
+      int _ = SystemCall.SIGNAL.call(signal, SIG_IGN, 0);
     }
     try (var supervisor =
         new ControlChannel(SocketChannel.open(UnixDomainSocketAddress.of(socket)))) {

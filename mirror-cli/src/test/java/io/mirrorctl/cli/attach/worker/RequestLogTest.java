@@ -37,7 +37,7 @@ class RequestLogTest {
   @Test
   void theFirstLayoutIsStillRead() throws IOException {
     ByteBuffer memory =
-        Libc.struct(39_227_392).put(0, "mctllog1".getBytes(UTF_8)).putLong(8, 1 << 20);
+        SystemCall.struct(39_227_392).put(0, "mctllog1".getBytes(UTF_8)).putLong(8, 1 << 20);
     memory
         .position(4096 + 160)
         .putInt(4)
@@ -49,14 +49,15 @@ class RequestLogTest {
         .putLong(512);
     var log = new RequestLog(memory.put(1_478_656 + 2 * 4096, (byte) 42).clear(), () -> {});
 
-    Request write = log.recover().getFirst();
+    KernelRequest write = log.recover().getFirst();
 
     assertThat(List.<Object>of(write.state, write.kind, write.sequence, write.end()))
-        .containsExactly(Request.State.ACKNOWLEDGED, Request.Kind.WRITE, 7L, 1536L);
+        .containsExactly(KernelRequest.State.ACKNOWLEDGED, KernelRequest.Kind.WRITE, 7L, 1536L);
     assertThat(log.data(write, 1024, 512).get()).isEqualTo((byte) 42);
     assertThat(log.deviceBytes()).isEqualTo(1 << 20);
-    assertThat(List.of(Request.Kind.values())).hasToString("[READ, WRITE, FLUSH, ZERO, DISCARD]");
-    assertThat(List.of(Request.State.values()))
+    assertThat(List.of(KernelRequest.Kind.values()))
+        .hasToString("[READ, WRITE, FLUSH, ZERO, DISCARD]");
+    assertThat(List.of(KernelRequest.State.values()))
         .hasToString("[FREE, RECEIVING, PENDING, ACKNOWLEDGING, ACKNOWLEDGED, REPLYING]");
   }
 }

@@ -38,8 +38,9 @@ final class SimulatedDevice implements AutoCloseable {
   private IntSupplier chunk = () -> Integer.MAX_VALUE;
 
   SimulatedDevice(ForgetfulNodes nodes, long seed) {
-    ByteBuffer pair = Libc.struct(8);
-    assertThat(Libc.SOCKETPAIR.call(AF_UNIX, NONBLOCKING_STREAM, 0, Libc.address(pair), 0))
+    ByteBuffer pair = SystemCall.struct(8);
+    assertThat(
+            SystemCall.SOCKETPAIR.call(AF_UNIX, NONBLOCKING_STREAM, 0, SystemCall.address(pair), 0))
         .isZero();
     client = new KernelFile(pair.getInt(0));
     server = new KernelFile(pair.getInt(4));
@@ -50,8 +51,8 @@ final class SimulatedDevice implements AutoCloseable {
   void fragment(Random random) {
     chunk = () -> 1 + random.nextInt(random.nextInt(4) == 0 ? 30 : 16_000);
     assertThat(
-            Libc.SETSOCKOPT.call(
-                server.descriptor(), SOL_SOCKET, SO_SNDBUF, Libc.address(header), 4))
+            SystemCall.SETSOCKOPT.call(
+                server.descriptor(), SOL_SOCKET, SO_SNDBUF, SystemCall.address(header), 4))
         .isZero();
   }
 
@@ -75,11 +76,11 @@ final class SimulatedDevice implements AutoCloseable {
 
   void run(int steps) {
     for (int i = 0; i < steps; i++) {
-      while (!outgoing.isEmpty() && transfer(Libc.WRITE, outgoing.peek())) {
+      while (!outgoing.isEmpty() && transfer(SystemCall.WRITE, outgoing.peek())) {
         outgoing.remove();
       }
       worker.step();
-      if (transfer(Libc.READ, header)) {
+      if (transfer(SystemCall.READ, header)) {
         receiveReply();
       }
     }
@@ -92,19 +93,19 @@ final class SimulatedDevice implements AutoCloseable {
     Call call = pending.get(header.getLong(8));
     assertThat(call).as("the request for a reply").isNotNull();
     call.errno = header.getInt(4);
-    if (call.errno != 0 || transfer(Libc.READ, call.data)) {
+    if (call.errno != 0 || transfer(SystemCall.READ, call.data)) {
       pending.remove(header.getLong(8));
       call.done = true;
       header.clear();
     }
   }
 
-  private boolean transfer(Libc function, ByteBuffer buffer) {
+  private boolean transfer(SystemCall function, ByteBuffer buffer) {
     if (buffer.hasRemaining()) {
       int bytes =
           function.call(
               client.descriptor(),
-              Libc.address(buffer),
+              SystemCall.address(buffer),
               Math.min(chunk.getAsInt(), buffer.remaining()));
       buffer.position(buffer.position() + Math.max(0, bytes));
     }

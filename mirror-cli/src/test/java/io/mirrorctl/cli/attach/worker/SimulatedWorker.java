@@ -148,21 +148,21 @@ final class SimulatedWorker {
     }
 
     @Override
-    public Received receive(Request request) {
+    public Received receive(KernelRequest request) {
       Received result = real.receive(request);
       mayBeKilled();
       return result;
     }
 
     @Override
-    public boolean reply(Request request) {
+    public boolean reply(KernelRequest request) {
       boolean sent = real.reply(request);
       mayBeKilled();
       return sent;
     }
 
     @Override
-    public boolean isReplyStarted(Request request) {
+    public boolean isReplyStarted(KernelRequest request) {
       return real.isReplyStarted(request);
     }
   }

@@ -4,7 +4,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** A request of the kernel, which occupies one slot of the {@link RequestLog}. */
-final class Request {
+final class KernelRequest {
   /** The operation. Its ordinal is stored in the log. */
   enum Kind {
     READ,
@@ -57,7 +57,7 @@ final class Request {
   long sentMillis;
 
   /** The changes that overlap this one and wait for it. */
-  final List<Request> waiters = new ArrayList<>();
+  final List<KernelRequest> waiters = new ArrayList<>();
 
   /** Whether the array may have lacked this write after it was acknowledged. */
   boolean replayed;
@@ -75,7 +75,7 @@ final class Request {
   /** Whether this read has failed once and now skips all ranges that the log can supply. */
   boolean gapsOnly;
 
-  Request(int slot) {
+  KernelRequest(int slot) {
     this.slot = slot;
   }
 
@@ -99,7 +99,7 @@ final class Request {
     return Math.ceilDiv(dataBytes(), RequestLog.PAGE_BYTES);
   }
 
-  boolean overlaps(Request other) {
+  boolean overlaps(KernelRequest other) {
     return offset < other.end() && other.offset < end();
   }
 }

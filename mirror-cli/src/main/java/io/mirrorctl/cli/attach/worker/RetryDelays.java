@@ -4,13 +4,13 @@ import com.google.common.collect.Comparators;
 import java.time.Duration;
 
 /** The delays between attempts: none at first, then doubling from 50 ms up to a limit. */
-public final class Backoff {
+public final class RetryDelays {
   private static final Duration FIRST = Duration.ofMillis(50);
 
   private final Duration limit;
   private Duration next = Duration.ZERO;
 
-  public Backoff(Duration limit) {
+  public RetryDelays(Duration limit) {
     this.limit = limit;
   }
 

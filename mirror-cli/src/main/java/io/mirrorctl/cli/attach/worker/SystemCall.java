@@ -14,7 +14,7 @@ import java.util.Locale;
 
 /** The C functions that an attachment needs and the JDK does not offer. Requires 64-bit Linux. */
 @SuppressWarnings({"restricted", "ImmutableEnumChecker"})
-enum Libc {
+enum SystemCall {
   CLOSE,
   DUP2,
   EVENTFD,
