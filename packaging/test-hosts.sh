@@ -75,12 +75,27 @@ boot() {
   ip -n "$prefix" link set "$host" up
   (
     for tree in "${groups[@]}"; do echo "$BASHPID" >"$tree/cgroup.procs"; done
-    exec unshare -m systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --resolv-conf=off \
+    export -f drop_inherited_mounts
+    # shellcheck disable=SC2016  # The inner shell expands these.
+    exec unshare --mount --propagation private bash -c 'drop_inherited_mounts "$0"; exec "$@"' "$work" \
+      systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --resolv-conf=off \
       --console=read-only -M "$prefix-$host" -D "$work/$host" --network-namespace-path="/run/netns/$prefix-$host" \
       --bind /dev/fuse --bind /dev/loop-control
   ) >>"$work/$host.console" 2>&1 </dev/null &
   supervisors[$host]=$!
   await "$host to boot" on "$host" systemctl is-active basic.target
+}
+
+# Runs in a host's private mount namespace, which would otherwise keep the attached arrays of concurrent tests mounted.
+# Mounts that contain the directory $1 are kept.
+drop_inherited_mounts() {
+  local source target
+  while read -r source target _; do
+    printf -v target %b "$target"
+    if [[ $source =~ ^(/dev/loop|/dev/nbd|mirrorctl$) && $1 != "${target%/}"/* ]]; then
+      umount --lazy --no-canonicalize --no-mtab "$target"
+    fi
+  done <<<"$(tac /proc/self/mounts)"
 }
 
 remove_cgroups() {
