@@ -33,7 +33,7 @@ final class LocalRequest {
   }
 
   /** Waits for the grant. If this method throws an exception, the request is no longer queued. */
-  void await(LocalLockQueue queue, Deadline deadline)
+  void await(LocalLockQueue queue, WaitLimit deadline)
       throws IOException, InterruptedException, TimeoutException {
     String reason = "it is in use (locks are not reentrant)";
     try {
@@ -42,7 +42,7 @@ final class LocalRequest {
       }
     } catch (InterruptedException e) {
       if (queue.withdraw(this)) {
-        Deadline.after(Deadline.GRACE, deadline.env()).awaitUninterruptibly(queue.settled());
+        WaitLimit.after(WaitLimit.GRACE, deadline.env()).awaitUninterruptibly(queue.settled());
         throw e;
       }
       Thread.currentThread().interrupt(); // The outcome came first, so the caller receives it.
@@ -57,7 +57,7 @@ final class LocalRequest {
   }
 
   /** A short timeout can pass before ZooKeeper replies, but must still obtain a free lock. */
-  private boolean awaitLastAttempt(LocalLockQueue queue, Deadline deadline)
+  private boolean awaitLastAttempt(LocalLockQueue queue, WaitLimit deadline)
       throws InterruptedException {
     if (!queue.conflictsLocally(this) && deadline.atLeast(MIN_REMOTE_WAIT).await(granted)) {
       return true;

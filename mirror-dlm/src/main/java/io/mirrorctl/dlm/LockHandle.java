@@ -118,7 +118,7 @@ public final class LockHandle implements AutoCloseable {
    */
   public void convert(LockMode newMode, Duration timeout)
       throws IOException, InterruptedException, TimeoutException {
-    Deadline deadline = Deadline.after(timeout, env);
+    WaitLimit deadline = WaitLimit.after(timeout, env);
     submit(Objects.requireNonNull(newMode, "newMode"), null).await(queue, deadline);
     deadline.withGrace().awaitUninterruptibly(queue.settled());
     checkHeld();
@@ -137,7 +137,7 @@ public final class LockHandle implements AutoCloseable {
   @Override
   public void close() {
     closed = true;
-    Deadline.after(Deadline.GRACE, env).awaitUninterruptibly(queue.release(this));
+    WaitLimit.after(WaitLimit.GRACE, env).awaitUninterruptibly(queue.release(this));
   }
 
   void checkHeld() throws LockLostException {

@@ -123,7 +123,7 @@ final class LockSession {
     }
   }
 
-  LockHandle acquire(String name, LockMode mode, Deadline deadline)
+  LockHandle acquire(String name, LockMode mode, WaitLimit deadline)
       throws IOException, InterruptedException, TimeoutException {
     while (!hasEnded() && !lockspace.isOver()) {
       LocalLockQueue queue =

@@ -112,7 +112,7 @@ public final class Locks implements AutoCloseable {
       throws IOException, InterruptedException, TimeoutException {
     LockEncoding.checkName(name);
     Objects.requireNonNull(mode, "mode");
-    Deadline deadline = Deadline.after(timeout, env);
+    WaitLimit deadline = WaitLimit.after(timeout, env);
     while (true) {
       if (Thread.interrupted()) {
         throw new InterruptedException();

@@ -14,6 +14,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import picocli.CommandLine;
 import picocli.CommandLine.Model.ArgSpec;
 import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.Range;
 
 /**
  * Each command line of the first release is one still. {@code released/commands.txt} has a line for
@@ -53,7 +54,15 @@ class ReleasedCommandsTest {
 
     released.forEach((name, values) -> {
       assertThat(now).containsKey(name);
-      assertThat(now.get(name).arity()).as(name).hasToString(values.replace("!", ""));
+      Range before = Range.valueOf(values.replace("!", ""));
+      Range arity = now.get(name).arity();
+      assertThat(arity.max()).as(name).isEqualTo(before.max());
+      if (now.get(name).isOption()) {
+        assertThat(arity.min()).as(name).isEqualTo(before.min());
+      } else {
+        // A parameter that has become optional still accepts every released command line.
+        assertThat(arity.min()).as(name).isLessThanOrEqualTo(before.min());
+      }
     });
     now.forEach((name, argument) -> {
       if (argument.isOption() && argument.required()) {

@@ -13,6 +13,7 @@ import java.util.BitSet;
 import java.util.HexFormat;
 import java.util.Optional;
 import java.util.OptionalInt;
+import java.util.function.Supplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -83,15 +84,16 @@ final class ChecksumMessages {
   }
 
   /** Returns this node's answer to a message with any content. */
-  static Answer answer(Application message, ChecksumControl checksums) {
+  static Answer answer(Application message, Supplier<ChecksumControl> array) {
     ByteBuffer content = message.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (content.remaining() == QUERY_BYTES && content.get(0) == QUERY) {
+      ChecksumControl checksums = array.get();
       return Short.toUnsignedInt(content.getShort(1)) == checksums.slot()
           ? reply(checksums, content.getLong(5), Short.toUnsignedInt(content.getShort(3)))
           : new Answer.Accepted();
     }
     if (content.remaining() == CHANGE_BYTES && content.get(0) == CHANGE) {
-      return prepare(checksums, content.getLong(1));
+      return prepare(array.get(), content.getLong(1));
     }
     return Answer.refused(UNKNOWN);
   }

@@ -202,7 +202,7 @@ final class Inbox implements MessageListener {
           ClusterMessage.BitmapNeedsSync _,
           ClusterMessage.ChangeCapacity _ -> {}
       case ClusterMessage.Application message -> {
-        return ChecksumMessages.answer(message, array.checksums());
+        return ChecksumMessages.answer(message, array::checksums);
       }
       case ClusterMessage.DiskName part -> diskName.add(part);
       case ClusterMessage.NewDisk(UUID device, int number) -> {

@@ -43,7 +43,7 @@ class ChecksumMessagesTest {
   }
 
   private static Answer answer(Application message) {
-    return ChecksumMessages.answer(message, new Peer());
+    return ChecksumMessages.answer(message, () -> new Peer());
   }
 
   @Test

@@ -13,24 +13,24 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /** The end of a caller's timeout, on the monotonic clock. */
-record Deadline(Env env, long startNanos, long timeoutNanos) {
+record WaitLimit(Env env, long startNanos, long timeoutNanos) {
   /** How long a caller waits for ZooKeeper's reply beyond its timeout. */
   static final Duration GRACE = Duration.ofSeconds(2);
 
-  static Deadline after(Duration timeout, Env env) {
+  static WaitLimit after(Duration timeout, Env env) {
     checkArgument(!timeout.isNegative(), "the timeout must not be negative, but is %s", timeout);
-    return new Deadline(
+    return new WaitLimit(
         env,
         env.ticker().read(),
         Math.min(TimeUnit.NANOSECONDS.convert(timeout), Long.MAX_VALUE / 2));
   }
 
-  Deadline withGrace() {
-    return new Deadline(env, startNanos, timeoutNanos + GRACE.toNanos());
+  WaitLimit withGrace() {
+    return new WaitLimit(env, startNanos, timeoutNanos + GRACE.toNanos());
   }
 
-  Deadline atLeast(Duration minimum) {
-    return new Deadline(env, startNanos, Math.max(timeoutNanos, minimum.toNanos()));
+  WaitLimit atLeast(Duration minimum) {
+    return new WaitLimit(env, startNanos, Math.max(timeoutNanos, minimum.toNanos()));
   }
 
   boolean hasPassed() {
