@@ -18,9 +18,14 @@
   <modules>
     <module>mirror-core</module>
     <module>mirror-dlm</module>
+    <module>mirror-simulation</module>
     <module>mirror-protocols</module>
     <module>mirror-node</module>
+    <module>mirror-attach</module>
+    <module>mirror-console</module>
+    <module>mirror-lab</module>
     <module>mirror-cli</module>
+    <module>mirror-manual</module>
     <module>it-tests</module>
     <module>packaging/bom</module>
   </modules>
@@ -124,6 +129,26 @@
         <version>${project.version}</version>
         <type>test-jar</type>
         <scope>test</scope>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-simulation</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-attach</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-console</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-lab</artifactId>
+        <version>${project.version}</version>
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>

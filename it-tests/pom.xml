@@ -43,6 +43,21 @@
     </dependency>
     <!-- what the command needs besides -->
     <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-attach</artifactId>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-console</artifactId>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-lab</artifactId>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
       <groupId>info.picocli</groupId>
       <artifactId>picocli</artifactId>
       <scope>test</scope>

@@ -12,8 +12,6 @@
 
   <properties>
     <test.forks>4</test.forks>
-    <!-- that of the toolchain -->
-    <manPages.java>java</manPages.java>
   </properties>
 
   <dependencies>
@@ -21,6 +19,21 @@
     <dependency>
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-node</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-attach</artifactId>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-console</artifactId>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-lab</artifactId>
+      <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>info.picocli</groupId>
@@ -106,29 +119,6 @@
         </configuration>
       </plugin>
       <plugin>
-        <groupId>org.codehaus.mojo</groupId>
-        <artifactId>exec-maven-plugin</artifactId>
-        <executions>
-          <execution>
-            <id>man-pages</id>
-            <phase>prepare-package</phase>
-            <goals>
-              <goal>exec</goal>
-            </goals>
-            <configuration>
-              <!-- not in Maven's own JVM, which may be too old -->
-              <executable>${manPages.java}</executable>
-              <arguments>
-                <argument>-classpath</argument>
-                <classpath />
-                <argument>io.mirrorctl.cli.command.ManPages</argument>
-                <argument>${project.build.directory}/man/man1</argument>
-              </arguments>
-            </configuration>
-          </execution>
-        </executions>
-      </plugin>
-      <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
         <executions>
@@ -176,46 +166,6 @@
           <scope>test</scope>
         </dependency>
       </dependencies>
-    </profile>
-    <profile>
-      <!-- writes the pages under docs/reference that the code gives -->
-      <id>reference</id>
-      <build>
-        <plugins>
-          <plugin>
-            <groupId>org.codehaus.mojo</groupId>
-            <artifactId>exec-maven-plugin</artifactId>
-            <executions>
-              <execution>
-                <id>reference-pages</id>
-                <phase>prepare-package</phase>
-                <goals>
-                  <goal>exec</goal>
-                </goals>
-                <configuration>
-                  <executable>${manPages.java}</executable>
-                  <arguments>
-                    <argument>-classpath</argument>
-                    <classpath />
-                    <argument>io.mirrorctl.cli.command.ReferencePages</argument>
-                    <argument>${project.basedir}/../docs/reference</argument>
-                  </arguments>
-                </configuration>
-              </execution>
-            </executions>
-          </plugin>
-        </plugins>
-      </build>
-    </profile>
-    <profile>
-      <!-- a Maven that runs on such a JDK compiles with it, and no toolchain is selected -->
-      <id>maven-on-our-jdk</id>
-      <activation>
-        <jdk>[25,)</jdk>
-      </activation>
-      <properties>
-        <manPages.java>${java.home}/bin/java</manPages.java>
-      </properties>
     </profile>
   </profiles>
 </project>

@@ -43,6 +43,11 @@
       <groupId>org.tukaani</groupId>
       <artifactId>xz</artifactId>
     </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-simulation</artifactId>
+      <scope>test</scope>
+    </dependency>
   </dependencies>
 
   <build>

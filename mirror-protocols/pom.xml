@@ -28,6 +28,11 @@
       <groupId>com.github.marianobarrios</groupId>
       <artifactId>tls-channel</artifactId>
     </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-simulation</artifactId>
+      <scope>test</scope>
+    </dependency>
   </dependencies>
 
   <build>

@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.cli.attach.worker.Worker;
+import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.ShellWord;

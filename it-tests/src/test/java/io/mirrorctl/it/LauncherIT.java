@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.cli.attach.worker.Worker;
+import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.node.daemon.process.OwnJava;
 import java.io.IOException;

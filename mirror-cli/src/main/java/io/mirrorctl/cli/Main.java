@@ -1,7 +1,7 @@
 package io.mirrorctl.cli;
 
-import io.mirrorctl.cli.attach.IoFlusher;
-import io.mirrorctl.cli.attach.worker.Worker;
+import io.mirrorctl.attach.IoFlusher;
+import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;

@@ -6,18 +6,27 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.tngtech.archunit.core.domain.JavaClass;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.architecture.CliRules;
+import io.mirrorctl.architecture.CoreRules;
+import io.mirrorctl.architecture.DlmRules;
 import io.mirrorctl.architecture.Rule;
+import io.mirrorctl.attach.Attachment;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.soak.SoakCommand;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.simulation.SystemSimulation;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import java.util.List;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 class CliArchitectureTest {
-  private static final JavaClasses MODULE = Rule.moduleOf(Main.class);
+  private static final JavaClasses MODULE =
+      Rule.moduleOf(Main.class, Attachment.class, Console.class, SoakCommand.class);
+  private static final JavaClasses SIMULATORS = Rule.moduleOf(SystemSimulation.class);
 
   static List<Rule> rules() {
     return CliRules.under("io.mirrorctl");
@@ -29,6 +38,26 @@ class CliArchitectureTest {
     rule.check(MODULE);
   }
 
+  static List<Rule> libraryRules() {
+    return Stream.of(CoreRules.under("io.mirrorctl"), DlmRules.under("io.mirrorctl"))
+        .flatMap(List::stream)
+        .toList();
+  }
+
+  @ParameterizedTest
+  @MethodSource("libraryRules")
+  void theSimulatorsFollowTheRulesOfTheLibraries(Rule rule) {
+    rule.check(SIMULATORS);
+  }
+
+  @Test
+  void theLibrariesContainNoSimulator() {
+    assertThat(Rule.moduleOf(BlockDevice.class, LockMode.class, NbdServer.class, MirrorNode.class))
+        .extracting(JavaClass::getPackageName)
+        .isNotEmpty()
+        .noneMatch(name -> name.contains(".simulation"));
+  }
+
   /**
    * A name means one thing in the whole product; the deprecated names of the first release stay.
    */
@@ -36,7 +65,15 @@ class CliArchitectureTest {
   void noTwoClassesShareASimpleName() {
     var byName =
         Rule.moduleOf(
-                BlockDevice.class, LockMode.class, NbdServer.class, MirrorNode.class, Main.class)
+                BlockDevice.class,
+                LockMode.class,
+                NbdServer.class,
+                MirrorNode.class,
+                SystemSimulation.class,
+                Attachment.class,
+                Console.class,
+                SoakCommand.class,
+                Main.class)
             .stream()
             .filter(JavaClass::isTopLevelClass)
             .filter(type -> !type.isAnnotatedWith(Deprecated.class))

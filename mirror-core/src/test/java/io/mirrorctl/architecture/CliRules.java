@@ -9,7 +9,7 @@ public final class CliRules {
   private CliRules() {}
 
   /**
-   * The rules of mirror-cli.
+   * The rules of mirror-cli, mirror-console, mirror-lab and mirror-attach.
    *
    * @param root package above {@code cli}
    */
@@ -19,12 +19,14 @@ public final class CliRules {
             "cli leaves ZooKeeper to dlm.zookeeper",
             noClasses()
                 .that()
-                .resideInAPackage(root + ".cli..")
+                .resideInAnyPackage(root + ".cli..", root + ".attach..")
                 .should()
                 .dependOnClassesThat()
                 .resideInAnyPackage(DlmRules.ZOOKEEPER)),
         CoreRules.noCycles(root, "cli"),
         EnvRules.time(root, "cli"),
-        EnvRules.chance(root, "cli"));
+        EnvRules.chance(root, "cli"),
+        EnvRules.time(root, "attach"),
+        EnvRules.chance(root, "attach"));
   }
 }

@@ -111,6 +111,8 @@ class RulesBiteTest {
     found.put("packages of cli do not use each other in a circle", List.of("Slice command"));
     found.put("time in cli comes from Env", List.of("cli.command.OwnClock.time()"));
     found.put("chance in cli comes from Env", List.of("cli.command.OwnClock.chance()"));
+    found.put("time in attach comes from Env", List.of("attach.OwnClock.time()"));
+    found.put("chance in attach comes from Env", List.of("attach.OwnClock.chance()"));
     return found;
   }
 

@@ -4,9 +4,9 @@ import static com.google.common.base.Preconditions.checkState;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.Checkout;
 import java.io.IOException;
 import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
 import java.util.regex.Matcher;
@@ -71,18 +71,7 @@ public record PlantedBug(String name, List<Patch> patches) {
 
   /** One of these files, with the bug in it. */
   public String source(String file) throws IOException {
-    String top = file.substring(0, file.indexOf('/'));
-    String module =
-        switch (top) {
-          case "core", "dlm" -> "mirror-" + top;
-          case "node", "cli" -> "mirror-" + top;
-          default -> "mirror-protocols";
-        };
-    Path path = Path.of("..", module, "src/main/java/io/mirrorctl", file + ".java");
-    if (!Files.exists(path)) {
-      path = Path.of("..", module, "src/test/java/io/mirrorctl", file + ".java");
-    }
-    String source = Files.readString(path);
+    String source = Files.readString(Checkout.sourceOf(file));
     for (Patch patch : patches) {
       if (patch.file().equals(file)) {
         source = planted(source, patch);

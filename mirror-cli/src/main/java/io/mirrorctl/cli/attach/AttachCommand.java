@@ -1,6 +1,11 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.attach.AttachedArray;
+import io.mirrorctl.attach.Attachment;
+import io.mirrorctl.attach.AttachmentProcess;
+import io.mirrorctl.attach.HostDisk;
+import io.mirrorctl.attach.HostProgram;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.command.config.NodeFile;

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.attach.AttachedArray;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.attach.HostProgram;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;

@@ -1,5 +1,6 @@
 /**
- * An array as a block device of this host, which outlives the nodes that it is reached by.
+ * The commands {@code attach} and {@code detach}, and the host configuration that they write. The
+ * daemon that they start is in {@code io.mirrorctl.attach}.
  *
  * <p>Not API: may change in any release.
  */

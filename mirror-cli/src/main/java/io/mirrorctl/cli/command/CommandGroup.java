@@ -39,7 +39,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Help;
 
 /** All commands, in the groups in which {@code --help} lists them. */
-enum CommandGroup {
+public enum CommandGroup {
   TRY("Try it", DemoCommand.class),
   ARRAYS(
       "Arrays",
@@ -108,12 +108,12 @@ enum CommandGroup {
   }
 
   /** What its commands are for. */
-  String heading() {
+  public String heading() {
     return heading;
   }
 
   /** The names of its commands that people use. */
-  ImmutableSet<String> ownNames() {
+  public ImmutableSet<String> ownNames() {
     return names(commands);
   }
 

@@ -12,9 +12,9 @@ import java.util.Iterator;
 import java.util.Optional;
 
 /** The texts of {@code mirrorctl help TOPIC}. */
-final class HelpTopics implements Iterable<String> {
+public final class HelpTopics implements Iterable<String> {
   /** All topics. */
-  static final ImmutableList<String> NAMES =
+  public static final ImmutableList<String> NAMES =
       ImmutableList.of(
           "bitmap",
           "claims",
@@ -35,7 +35,7 @@ final class HelpTopics implements Iterable<String> {
           "trim");
 
   /** The text about a topic, if it is one; its first line says in one what it is about. */
-  static Optional<String> text(String topic) throws IOException {
+  public static Optional<String> text(String topic) throws IOException {
     return NAMES.contains(topic)
         ? Optional.of(
             Resources.toString(

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
+import io.mirrorctl.core.Checkout;
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.Manual.Block;
 import java.io.IOException;
@@ -69,9 +70,8 @@ class ManualCoverageTest {
 
   private static List<Words> askedForByTests() throws IOException {
     var asked = new ArrayList<Words>();
-    for (String module :
-        List.of("mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli", "it-tests")) {
-      try (Stream<Path> files = Files.walk(Path.of("..", module, "src/test/java"))) {
+    for (Path sources : Checkout.inEachModule("src/test/java")) {
+      try (Stream<Path> files = Files.walk(sources)) {
         for (Path file : files.filter(Files::isRegularFile).toList()) {
           CALL.matcher(Files.readString(file))
               .results()

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
+import io.mirrorctl.core.Checkout;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -38,9 +39,8 @@ class MonitoringPageTest {
   /** All sources, each text in one piece however many lines it takes. */
   private static String program() throws IOException {
     var text = new StringBuilder();
-    for (String module :
-        List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node", "mirror-cli")) {
-      try (Stream<Path> files = Files.walk(Path.of("..", module, "src/main/java"))) {
+    for (Path sources : Checkout.inEachModule("src/main/java")) {
+      try (Stream<Path> files = Files.walk(sources)) {
         for (Path file : files.filter(file -> file.toString().endsWith(".java")).toList()) {
           text.append(Files.readString(file));
         }

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.cluster;
 
-import io.mirrorctl.cli.attach.LocalAttachments;
+import io.mirrorctl.attach.LocalAttachments;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.server;
 
-import io.mirrorctl.cli.attach.LocalAttachments;
+import io.mirrorctl.attach.LocalAttachments;
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.cli.attach.AttachmentProblems;
+import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitingNotes;

@@ -1,0 +1,428 @@
+package io.mirrorctl.attach;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.io.Reader;
+import java.io.StringWriter;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
+
+/**
+ * An array that this host has attached, as its process records it in a file. The file remains if
+ * the process is killed.
+ *
+ * @param process the number of the process, and when it was started
+ * @param device none once it has been taken away: what was written is not all durable yet
+ * @param node by which it is reached; that of last time while there is none
+ * @param trouble the reason for the reported state; empty if all is well
+ * @param reported the state that the process recorded last
+ * @param since when that state began
+ */
+public record AttachedArray(
+    String name,
+    String process,
+    HostDisk via,
+    Optional<Path> device,
+    String node,
+    String trouble,
+    AttachmentStatus.State reported,
+    Instant since) {
+  /** systemd's RUNTIME_DIRECTORY is ignored: it belongs to whichever service runs the command. */
+  private static final Path ALL =
+      Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
+          .resolve("attach");
+
+  private static final String FILE = "state";
+  private static final Duration MOVING = Duration.ofSeconds(15);
+  private static final Duration PATIENCE = Duration.ofSeconds(5);
+  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+
+  /** Nobody else can make block devices, and see which there are. */
+  public static void requireRoot() throws CommandException {
+    if (!"root".equals(System.getProperty("user.name"))) {
+      throw new CommandException(
+          ExitCode.FAILED, "only root can attach arrays; run this as root, for instance by sudo");
+    }
+  }
+
+  /** Where an attachment has its files. */
+  static Path directory(String name) {
+    return ALL.resolve(name);
+  }
+
+  /** Leads to the device, as long as it is there; for {@code fstab}. */
+  static Path link(String name) {
+    return directory(name).resolve("device");
+  }
+
+  /** Those of this host, by name. */
+  public static List<AttachedArray> all() throws IOException {
+    List<AttachedArray> all = new ArrayList<>();
+    for (String name : names()) {
+      find(name).ifPresent(all::add);
+    }
+    return all;
+  }
+
+  /** Returns the names of the arrays that this host has attached now or had attached before. */
+  static List<String> names() throws IOException {
+    if (!Files.isDirectory(ALL)) {
+      return List.of();
+    }
+    try (Stream<Path> directories = Files.list(ALL)) {
+      return directories.map(path -> path.getFileName().toString()).sorted().toList();
+    }
+  }
+
+  /** The array of this name, if it is attached. */
+  public static Optional<AttachedArray> find(String name) throws IOException {
+    Path file = directory(name).resolve(FILE);
+    if (!Files.exists(file)) {
+      return Optional.empty();
+    }
+    var state = new Properties();
+    try (Reader reader = Files.newBufferedReader(file)) {
+      state.load(reader);
+    }
+    return Optional.of(
+        new AttachedArray(
+                name,
+                state.getProperty("process"),
+                HostDisk.valueOf(state.getProperty("via")),
+                Optional.of(state.getProperty("device"))
+                    .filter(path -> !path.isEmpty())
+                    .map(Path::of),
+                state.getProperty("node"),
+                state.getProperty("trouble"),
+                reportedState(state),
+                state.containsKey("since")
+                    ? Instant.ofEpochMilli(Long.parseLong(state.getProperty("since")))
+                    : lastChange(name))
+            .withoutLostDevice());
+  }
+
+  private static AttachmentStatus.State reportedState(Properties file) {
+    for (AttachmentStatus.State state : AttachmentStatus.State.values()) {
+      if (state.name().equals(file.getProperty("state"))) {
+        return state;
+      }
+    }
+    // Earlier releases record only the reason.
+    String trouble = file.getProperty("trouble");
+    if (trouble.isEmpty()) {
+      return AttachmentStatus.State.SERVING;
+    }
+    return trouble.contains(AttachLock.FOR_GOOD)
+        ? AttachmentStatus.State.FAILED
+        : AttachmentStatus.State.WAITING_FOR_NODE;
+  }
+
+  /** Drops a device that another program has disconnected; the kernel may have reassigned it. */
+  AttachedArray withoutLostDevice() {
+    Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
+    return new AttachedArray(name, process, via, owned, node, trouble, reported, since);
+  }
+
+  void save() throws IOException {
+    var state = new Properties();
+    state.setProperty("process", process);
+    state.setProperty("via", via.name());
+    state.setProperty("device", device.map(Path::toString).orElse(""));
+    state.setProperty("node", node);
+    state.setProperty("trouble", trouble);
+    state.setProperty("state", reported.name());
+    state.setProperty("since", Long.toString(since.toEpochMilli()));
+    var text = new StringWriter();
+    state.store(text, null);
+    Path file = directory(name).resolve(FILE);
+    Path fresh = file.resolveSibling(FILE + ".new");
+    Files.writeString(fresh, text.toString());
+    Files.move(fresh, file, StandardCopyOption.ATOMIC_MOVE);
+  }
+
+  /**
+   * Distinguishes a process from others with its number: by its start time, counted from the host's
+   * boot. A time of day would be another one after the host's clock was set.
+   */
+  static String identity(long pid) {
+    String fields;
+    try {
+      fields = Files.readString(Path.of("/proc", Long.toString(pid), "stat"), ISO_8859_1);
+    } catch (IOException e) {
+      return ""; // it has ended
+    }
+    String behindName = fields.substring(fields.lastIndexOf(')') + 2);
+    return pid + "@" + behindName.split(" ", 21)[19];
+  }
+
+  /** The process that serves it, if it lives. */
+  Optional<ProcessHandle> server() {
+    return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
+        .filter(handle -> handle.isAlive() && identity(handle.pid()).equals(process));
+  }
+
+  /** Only the holder of this lock may create and remove what the array has on this host. */
+  static Optional<LockFile> lock(String name) throws IOException {
+    return LockFile.take(directory(name).resolve("attachment"));
+  }
+
+  /** Whether it can be used. */
+  boolean isServed() {
+    return server().isPresent();
+  }
+
+  private static Instant lastChange(String name) throws IOException {
+    return Files.getLastModifiedTime(directory(name).resolve(FILE)).toInstant();
+  }
+
+  AttachmentStatus.State state() {
+    if (!isServed()) {
+      return AttachmentStatus.State.DEAD;
+    }
+    return device.isEmpty() && reported.isServing() ? AttachmentStatus.State.DETACHING : reported;
+  }
+
+  /** Returns the state as {@code attach --list} prints it. */
+  public String stateText() {
+    return switch (state()) {
+      case SERVING -> "ok";
+      case RELOAD_FAILED -> "ok, but " + trouble;
+      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + trouble;
+      case FAILED -> "fails: " + trouble;
+      case DETACHING -> "is being detached";
+      case DEAD -> "its process has ended; detach it";
+    };
+  }
+
+  /** Where it is mounted. */
+  public List<Path> mounts() throws IOException {
+    return mountPoints().stream().map(MountPoint::path).toList();
+  }
+
+  private List<MountPoint> mountPoints() throws IOException {
+    return device.isPresent() ? MountPoint.of(device.get()) : List.of();
+  }
+
+  /**
+   * Unmounts it.
+   *
+   * @throws CommandException if somebody uses what is there, or the device in another way
+   */
+  void unmount(Env env) throws IOException {
+    if (device.isEmpty()) {
+      return;
+    }
+    Path disk = device.get();
+    List<MountPoint> mounts = mountPoints();
+    boolean byProgram = mounts.stream().anyMatch(MountPoint::isOfProgram);
+    if (!byProgram) {
+      awaitUsers(disk, env);
+    }
+    for (MountPoint mount : mounts) {
+      try {
+        HostProgram.run("umount", mount.path().toString());
+      } catch (IOException e) {
+        Optional<String> user = FileUsers.first(List.of(mount.path()));
+        throw new CommandException(
+            ExitCode.FAILED,
+            user.isPresent()
+                ? "%s: %s has files open in %s; end it first"
+                    .formatted(name, user.get(), mount.path())
+                : name + ": " + e.getMessage(),
+            e);
+      }
+    }
+    if (byProgram) {
+      awaitUsers(disk, env);
+    }
+    Optional<DeviceException> claim = exclusiveClaim(disk);
+    if (claim.isPresent()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s: %s".formatted(name, FileUsers.obstacle(disk).orElse(claim.get().getMessage())),
+          claim.get());
+    }
+  }
+
+  /** Returns the refusal to open a device, if a file system or a driver has claimed it. */
+  private static Optional<DeviceException> exclusiveClaim(Path disk) throws IOException {
+    try {
+      FileDevice.open(disk, new DeviceAccess.Exclusive()).close();
+      return Optional.empty();
+    } catch (DeviceException e) {
+      return e.failure() == IoFailure.BUSY ? Optional.of(e) : Optional.empty();
+    }
+  }
+
+  /**
+   * Makes everything durable that the kernel has cached for the device. Child processes do that,
+   * because a process that waits for its own device cannot be killed.
+   */
+  void sync() throws IOException {
+    if (device.isEmpty()) {
+      return;
+    }
+    List<Path> mounts = mounts();
+    List<Path> parts = HostDisk.parts(device.get());
+    if (mounts.isEmpty() ? exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
+      // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
+      HostProgram.run("sync");
+    }
+    for (Path mount : mounts) {
+      HostProgram.run("sync", "-f", mount.toString());
+    }
+    for (Path part : parts) {
+      HostProgram.run("sync", part.toString());
+    }
+  }
+
+  private void awaitUsers(Path disk, Env env) throws IOException {
+    List<Path> parts = HostDisk.parts(disk);
+    FileUsers.awaitClosed(name, parts, FileUsers.all(parts), env);
+  }
+
+  /**
+   * Takes away the device.
+   *
+   * @param force even if it is in use; its users get errors from then on
+   */
+  void disconnect(boolean force, Env env) throws IOException {
+    via.disconnect(directory(name), device, force, env);
+  }
+
+  /** All of the attachment but the lock and the log. */
+  void deleteFiles() throws IOException {
+    for (String file :
+        List.of(
+            "device",
+            "disk",
+            "nbdfuse.log",
+            HostDisk.SOCKET,
+            HostDisk.CLIENT_PID,
+            WritebackSocket.NAME,
+            WorkerProcess.SOCKET,
+            FILE)) {
+      Files.deleteIfExists(directory(name).resolve(file));
+    }
+  }
+
+  /** Why the requests of an array wait now; empty if they do not. */
+  interface Trouble {
+    Optional<AttachmentStatus> now() throws IOException;
+  }
+
+  /**
+   * Returns when requests get answers.
+   *
+   * @throws CommandException if they still wait after the time that a failover takes
+   */
+  static void awaitNode(String name, Trouble trouble, Env env)
+      throws IOException, InterruptedException {
+    long until = env.millis() + MOVING.toMillis();
+    while (true) {
+      Optional<AttachmentStatus> why = trouble.now();
+      if (why.isEmpty()) {
+        return;
+      }
+      if (env.millis() > until) {
+        String obstacle = why.get().detail();
+        if (why.get().state() == AttachmentStatus.State.WAITING_FOR_NODE) {
+          obstacle =
+              "its requests wait for a node (%s); start a node, or assemble the array on one (mirrorctl assemble %s DISK...)"
+                  .formatted(obstacle, name);
+        }
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s: %s. If you detach it with --force, all data that has not been written is lost"
+                .formatted(name, obstacle));
+      }
+      env.sleep(LOOK_AGAIN);
+    }
+  }
+
+  AttachmentStatus status() {
+    return new AttachmentStatus(name, state(), since, trouble);
+  }
+
+  /** Waits for the end of its process, which waits as long as the device is in use. */
+  private void awaitEnd(ProcessHandle process, Consumer<String> notes)
+      throws IOException, InterruptedException {
+    String noted = "";
+    while (!Await.ends(process.onExit(), PATIENCE)) {
+      Optional<Path> used = find(name).flatMap(AttachedArray::device);
+      String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
+      if (!why.isEmpty() && !why.equals(noted)) {
+        notes.accept("waits, as " + why);
+        noted = why;
+      }
+    }
+  }
+
+  /**
+   * Unmounts and detaches it.
+   *
+   * @param force also if its nodes do not answer or somebody uses it: what has not been written is
+   *     lost
+   * @param notes gets what it waits for, if it does for long
+   * @throws CommandException if it is still attached, or not all was written; the message says
+   *     which
+   */
+  public void detach(boolean force, Consumer<String> notes, Env env)
+      throws IOException, InterruptedException {
+    Optional<ProcessHandle> server = server();
+    if (!force) {
+      if (server.isPresent()) {
+        awaitNode(
+            name,
+            () -> find(name).filter(now -> !now.reported.isServing()).map(AttachedArray::status),
+            env);
+      }
+      unmount(env);
+      server.ifPresent(ProcessHandle::destroy);
+    } else {
+      server.ifPresent(WorkerProcess::kill);
+    }
+    if (server.isPresent()) {
+      awaitEnd(server.get(), notes);
+    }
+    Optional<LockFile> lock = lock(name);
+    if (lock.isPresent()) { // else it is being attached anew
+      try (var _ = lock.get()) {
+        Optional<AttachedArray> left = find(name);
+        if (left.isPresent()) { // its process was killed, now or before
+          for (MountPoint mount : left.get().mountPoints()) {
+            HostProgram.run("umount", "--lazy", mount.path().toString());
+          }
+          left.get().disconnect(force, env);
+          deleteFiles();
+          if (server.isPresent() && !force) {
+            throw new CommandException(
+                ExitCode.FAILED,
+                "%s: it is detached, but its last writes may be lost; check the file system, and see %s"
+                    .formatted(name, directory(name).resolve("log")));
+          }
+        }
+      }
+    }
+  }
+}

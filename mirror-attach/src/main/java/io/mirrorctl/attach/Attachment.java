@@ -1,0 +1,625 @@
+package io.mirrorctl.attach;
+
+import io.mirrorctl.attach.worker.Geometry;
+import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.attach.worker.NodeSearch;
+import io.mirrorctl.attach.worker.RequestLog;
+import io.mirrorctl.attach.worker.WorkerConfig;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.Failure;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * An array as a block device of this host, for as long as this process lives.
+ *
+ * <p>This process creates, mounts and removes the device ({@link HostDisk}). A worker process
+ * serves its requests and can be replaced at any time ({@link Supervisor}).
+ *
+ * <p>If this process is killed, the device fails, and a file system on it gets I/O errors.
+ * Everything that was synced is on the array. The next attachment of the same name unmounts and
+ * removes what is left.
+ */
+public final class Attachment implements Closeable {
+  private static final System.Logger LOG = System.getLogger(Attachment.class.getName());
+
+  /** Begins what it says while it can reach none. */
+  static final String WAITS = "waits for a node";
+
+  private static final String SEE_LIST = "see mirrorctl attach --list";
+
+  private static final Duration TRY_AGAIN = Duration.ofSeconds(1);
+  private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
+
+  /** How long programs that use the device can delay a shutdown. systemd kills them after 90 s. */
+  private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
+
+  /** How blkid ends if it knows nothing that is on the disk. */
+  private static final int NOTHING_FOUND = 2;
+
+  /**
+   * What is to be attached.
+   *
+   * @param nodes by which it can be reached, in the order in which they are tried
+   * @param at where it is to be mounted
+   * @param mountOptions for that, as {@code mount -o} takes them; may be empty
+   * @param patient whether to wait for a node if none can be reached
+   */
+  public record Request(
+      String array,
+      List<NbdUri> nodes,
+      NbdClientTls tls,
+      HostDisk via,
+      Optional<Path> at,
+      String mountOptions,
+      boolean patient) {}
+
+  private final Request request;
+  private final LockFile lock;
+
+  /** Reserves the array until the first worker takes over. */
+  private final NbdDevice firstConnection;
+
+  private final Geometry geometry;
+  private final KernelFile requestLog;
+  private final Supervisor supervisor;
+  private final Env env;
+
+  /** Held while it is made, and while it is taken away. */
+  private final ReentrantLock life = new ReentrantLock();
+
+  private volatile boolean closed;
+
+  private Closeable writebackSocket = () -> {};
+  private List<Path> reportedSwap = List.of();
+  private Optional<Future<?>> watch = Optional.empty();
+
+  /** To which the kernel did not let the device grow. */
+  private long refusedSize;
+
+  private volatile WorkerState.Snapshot state =
+      new WorkerState.Snapshot(AttachmentStatus.State.SERVING, "", "");
+  private volatile Instant stateSince;
+  private volatile Optional<Path> device = Optional.empty();
+  private volatile boolean ending;
+  private volatile boolean detachAnnounced;
+
+  /** Whether programs have kept the device from being detached for {@link #USERS_TIMEOUT}. */
+  private volatile boolean blockedByUsers;
+
+  /** Whether it is recorded in this host's list. */
+  private volatile boolean listed;
+
+  private Attachment(Request request, LockFile lock, Env env) throws IOException {
+    this.request = request;
+    this.lock = lock;
+    this.env = env;
+    var self = new AttachLock.Client(identity(), hostName());
+    NodeSearch.Found<NbdDevice> found = connect(self);
+    firstConnection = found.connection();
+    geometry =
+        new Geometry(
+            firstConnection.sizeBytes(),
+            firstConnection.blockSizes().minimum(),
+            firstConnection.features().contains(DeviceFeature.DISCARD_ZEROES));
+    requestLog = RequestLog.create(geometry.bytes());
+    stateSince = env.wallClock().instant();
+    var config =
+        new WorkerConfig(
+            request.nodes(),
+            request.tls(),
+            self,
+            firstConnection.description(),
+            geometry,
+            request.via() == HostDisk.FUSE,
+            requestLog.path());
+    var workerState =
+        new WorkerState(request.array(), request.nodes(), found.node(), this::stateChanged);
+    supervisor =
+        new Supervisor(
+            config,
+            AttachedArray.directory(request.array()),
+            workerState,
+            new SupervisedDevice(),
+            env);
+  }
+
+  private final class SupervisedDevice implements Supervisor.Device {
+    @Override
+    public void resize(long bytes) {
+      grow(bytes);
+    }
+
+    @Override
+    public void closed() {
+      deviceEnded();
+    }
+
+    @Override
+    public List<Path> directories() throws IOException {
+      Optional<Path> disk = device;
+      return disk.isPresent() ? HostDisk.directories(disk.get()) : List.of();
+    }
+  }
+
+  /**
+   * Attaches an array, and mounts it if asked to.
+   *
+   * @param begun gets it before anything is made that would need cleaning up; from then on it can
+   *     be closed, also from other threads, which waits until this has ended
+   * @throws CommandException if this host has it attached already, or another one has
+   */
+  public static Attachment start(Request request, Consumer<Attachment> begun, Env env)
+      throws IOException {
+    String name = request.array();
+    Path _ = makeDirectory(name);
+    LockFile lock = AttachedArray.lock(name).orElseThrow(() -> attachedAlready(name, SEE_LIST));
+    Attachment attachment = null;
+    boolean done = false;
+    surviveShortage();
+    ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
+    try {
+      Optional<AttachedArray> left = AttachedArray.find(name);
+      if (left.isPresent()) { // by a process that was killed
+        left.get().unmount(env);
+        left.get().disconnect(false, env);
+        left.get().deleteFiles();
+      }
+      attachment = new Attachment(request, lock, env);
+      ReloadSignal.handle(attachment.supervisor::reload);
+      attachment.make(begun);
+      done = true;
+      return attachment;
+    } finally {
+      if (!done) {
+        if (attachment == null) {
+          lock.close();
+        } else {
+          attachment.close();
+        }
+      }
+    }
+  }
+
+  static Path makeDirectory(String name) throws IOException {
+    Path directory = AttachedArray.directory(name);
+    Files.createDirectories(
+        directory,
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    return directory;
+  }
+
+  /**
+   * Checks that this host does not have an array attached.
+   *
+   * @param at where it is to be mounted, if it is
+   * @throws CommandException if it is attached already, with the command that mounts it there
+   */
+  public static void checkFree(String name, Optional<Path> at) throws IOException {
+    Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
+    if (found.isPresent()) {
+      AttachedArray attached = found.get();
+      String advice = SEE_LIST;
+      if (at.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
+        String directory = ShellWord.of(at.get().toString());
+        advice = "to mount it: mount %s %s".formatted(attached.device().get(), directory);
+      }
+      throw attachedAlready(name, advice);
+    }
+  }
+
+  private static CommandException attachedAlready(String name, String advice) {
+    return new CommandException(
+        ExitCode.FAILED, "%s: this host has it attached already; %s".formatted(name, advice));
+  }
+
+  private NodeSearch.Found<NbdDevice> connect(AttachLock.Client self) throws IOException {
+    String told = "";
+    while (true) {
+      try {
+        return NodeSearch.attach(request.nodes(), request.tls(), self, env);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while connecting to a node");
+      } catch (IOException e) {
+        String trouble = Failure.of(e).text();
+        if (!request.patient()) {
+          throw DeviceException.kindOf(e) == IoFailure.GONE
+              ? new CommandException(
+                  ExitCode.FAILED,
+                  e.getMessage() + "; if the node or the array is still starting, add --wait",
+                  e)
+              : e;
+        }
+        if (!trouble.equals(told)) {
+          LOG.log(Level.WARNING, "{0}: " + WAITS + ": {1}", request.array(), trouble);
+          told = trouble;
+        }
+        pause();
+      }
+    }
+  }
+
+  /** The kernel waits for this process when it has to write to free memory. */
+  private static void surviveShortage() {
+    try {
+      Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "this process may be killed when memory is short: {0}", e.toString());
+    }
+  }
+
+  /** Begins as all of this host do since it was started; their processes follow each other. */
+  private UUID identity() throws IOException {
+    UUID start = UUID.fromString(kernelSays("random/boot_id"));
+    return new UUID(start.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
+  }
+
+  private static String hostName() throws IOException {
+    return kernelSays("hostname");
+  }
+
+  private static String kernelSays(String what) throws IOException {
+    return Files.readString(Path.of("/proc/sys/kernel", what)).strip();
+  }
+
+  private void pause() throws InterruptedIOException {
+    try {
+      env.sleep(TRY_AGAIN);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while waiting");
+    }
+  }
+
+  private void make(Consumer<Attachment> begun) throws IOException {
+    life.lock();
+    try {
+      begun.accept(this);
+      makeDevice();
+      mount();
+    } finally {
+      life.unlock();
+    }
+  }
+
+  private void makeDevice() throws IOException {
+    String name = request.array();
+    Path directory = AttachedArray.directory(name);
+    Path disk =
+        request
+            .via()
+            .make(
+                directory,
+                geometry,
+                kernel -> supervisor.start(kernel, firstConnection::close),
+                env);
+    device = Optional.of(disk);
+    listed = true;
+    save();
+    Files.deleteIfExists(AttachedArray.link(name));
+    Files.createSymbolicLink(AttachedArray.link(name), disk);
+    writebackSocket =
+        WritebackSocket.listen(
+            directory.resolve(WritebackSocket.NAME), this::writeBack, this::watchProgress, env);
+    watch =
+        Optional.of(
+            env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
+  }
+
+  /** Detects that another program has disconnected the device, or has put swap space on it. */
+  private void checkDevice(Path disk) {
+    if (!life.tryLock()) {
+      return;
+    }
+    try {
+      if (!request.via().owns(AttachedArray.directory(request.array()), disk)) {
+        deviceEnded();
+      }
+      List<Path> swap = SwapAreas.on(disk);
+      for (Path area : swap) {
+        if (!reportedSwap.contains(area)) {
+          LOG.log(
+              Level.WARNING,
+              "{0}: swap space on an array can deadlock this host, because serving the array needs"
+                  + " memory; run swapoff {1}",
+              request.array(),
+              ShellWord.of(area.toString()));
+        }
+      }
+      reportedSwap = swap;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot check for swap space", e);
+    } finally {
+      life.unlock();
+    }
+  }
+
+  /** Makes stopping servers wait for the {@link #close} that follows. */
+  public void announceDetach() {
+    detachAnnounced = true;
+  }
+
+  /** Returns a check of whether a writeback that starts now is still worth waiting for. */
+  public BooleanSupplier watchProgress() {
+    var progress = new WritebackProgress(env.millis());
+    return () -> {
+      long sectors = device.map(HostDisk::sectorsWritten).orElse(0L);
+      return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;
+    };
+  }
+
+  /**
+   * Writes back cached data for a server that is about to stop. If the array is about to be
+   * detached, this also waits for that, because unmounting writes to the array.
+   */
+  private void writeBack() {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    try {
+      do {
+        pause(); // A signal that was sent to both processes may reach this one later.
+        sync();
+      } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && isHostStopping())));
+    } catch (InterruptedIOException e) {
+      LOG.log(Level.DEBUG, "the writeback was interrupted", e);
+    }
+  }
+
+  private static boolean isHostStopping() {
+    try {
+      return HostProgram.runToAnyEnd("systemctl", "is-system-running").said().equals("stopping");
+    } catch (IOException e) {
+      return false; // This host does not use systemd.
+    }
+  }
+
+  private void sync() {
+    life.lock();
+    try {
+      record().withoutLostDevice().sync();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot write back cached data: {1}",
+          request.array(),
+          e.getMessage());
+    } finally {
+      life.unlock();
+    }
+  }
+
+  /**
+   * Has the device grow when the array has. It never shrinks: a file system would lose its end
+   * without a word, and so it gets errors there.
+   */
+  private void grow(long now) {
+    if (!life.tryLock()) {
+      return; // it is being taken away
+    }
+    try {
+      if (device.isPresent() && !ending && now > HostDisk.bytes(device.get())) {
+        request.via().grow(AttachedArray.directory(request.array()), device.get(), now);
+        LOG.log(Level.INFO, "{0}: has grown to {1} bytes", request.array(), now);
+      }
+    } catch (IOException e) {
+      if (now != refusedSize) {
+        refusedSize = now;
+        LOG.log(
+            Level.WARNING,
+            "{0}: keeps its size until it is attached again: {1}",
+            request.array(),
+            e.getMessage());
+      }
+    } finally {
+      life.unlock();
+    }
+  }
+
+  /**
+   * What is there gives errors from now on, as if this process had been killed; and so it ends.
+   * Starting it again makes a new device.
+   */
+  private void deviceEnded() {
+    if (device.isPresent() && !ending) {
+      LOG.log(
+          Level.ERROR,
+          "{0}: another program has disconnected the device; detach it, and attach it again",
+          request.array());
+      try {
+        // The kernel may give the device to another array.
+        Files.deleteIfExists(AttachedArray.link(request.array()));
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "{0}: cannot remove the link to the device: {1}", request.array(), e);
+      }
+      Runtime.getRuntime().halt(ExitCode.FAILED.code());
+    }
+  }
+
+  private void mount() throws IOException {
+    if (request.at().isEmpty()) {
+      return;
+    }
+    String disk = device.orElseThrow().toString();
+    checkFileSystem(disk);
+    String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
+    HostProgram.run("mount", "-o", options, disk, request.at().get().toString());
+  }
+
+  /** Advises to make a file system only where nothing is. */
+  private void checkFileSystem(String disk) throws IOException {
+    HostProgram.End found = HostProgram.runToAnyEnd("blkid", "-p", "-o", "export", disk);
+    String why;
+    if (found.status() == NOTHING_FOUND) {
+      why =
+          "there is no file system on it that Linux recognizes; attach it without --at,"
+              + " and check for partitions or a damaged file system. If the array is new, format"
+              + " it with mkfs.ext4, which destroys any existing data";
+    } else if (found.status() != 0) {
+      why =
+          "blkid cannot tell what is on it (%s); attach it without --at, and look"
+              .formatted(found.said().isEmpty() ? "status " + found.status() : found.said());
+    } else if (found.said().lines().noneMatch(line -> line.startsWith("TYPE="))) {
+      why =
+          "it has partitions, and no file system of its own; attach it without --at, run partx -a on its device, and mount one of them";
+    } else {
+      return;
+    }
+    throw new CommandException(ExitCode.FAILED, request.array() + ": " + why);
+  }
+
+  private void stateChanged(WorkerState.Snapshot now) {
+    if (now.state() != state.state()) {
+      stateSince = env.wallClock().instant();
+    }
+    state = now;
+    list();
+  }
+
+  private void list() {
+    try {
+      save();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: attach --list shows an old state: {1}", request.array(), e);
+    }
+  }
+
+  private synchronized void save() throws IOException {
+    if (listed) {
+      record().save();
+    }
+  }
+
+  /** Signals that nothing was lost. Later reports are not written to the file. */
+  private synchronized void deleteFiles() throws IOException {
+    listed = false;
+    record().deleteFiles();
+  }
+
+  private AttachedArray record() {
+    return new AttachedArray(
+        request.array(),
+        AttachedArray.identity(ProcessHandle.current().pid()),
+        request.via(),
+        device,
+        state.node(),
+        state.trouble(),
+        state.state(),
+        stateSince);
+  }
+
+  /** Says that the device is there, for the user or program that started this process. */
+  public String readyLine() {
+    return "ready name=%s device=%s%s"
+        .formatted(
+            request.array(),
+            device.orElseThrow(),
+            request.at().map(directory -> " at=" + directory).orElse(""));
+  }
+
+  /**
+   * Unmounts and detaches it; all that was written is durable then. Waits as long as somebody uses
+   * what is there.
+   */
+  @Override
+  public void close() throws IOException {
+    life.lock();
+    try {
+      if (!closed) {
+        closed = true;
+        takeAway();
+      }
+    } finally {
+      life.unlock();
+    }
+  }
+
+  /** Whether nothing is left to be closed, as after a start that failed. */
+  public boolean isClosed() {
+    life.lock(); // it may be in the middle of that
+    try {
+      return closed;
+    } finally {
+      life.unlock();
+    }
+  }
+
+  private void takeAway() throws IOException {
+    try {
+      if (device.isPresent()) {
+        AttachedArray attached = record().withoutLostDevice();
+        waitForUsers(() -> attached.unmount(env));
+        ending = true;
+        waitForUsers(() -> attached.disconnect(false, env));
+        device = Optional.empty();
+        list(); // another array may get the device before this process ends
+        if (!supervisor.detach()) {
+          throw new IOException(
+              request.array()
+                  + ": the final flush failed, so the last writes may be lost; check the file system");
+        }
+        deleteFiles();
+      } else {
+        boolean _ = supervisor.detach();
+      }
+    } finally {
+      watch.ifPresent(looks -> looks.cancel(false));
+      supervisor.close();
+      firstConnection.detach();
+      requestLog.close();
+      writebackSocket.close();
+      lock.close();
+    }
+  }
+
+  /** Something that is refused as long as somebody uses the device. */
+  @FunctionalInterface
+  private interface Step {
+    void take() throws IOException;
+  }
+
+  private void waitForUsers(Step step) throws IOException {
+    long deadline = env.millis() + USERS_TIMEOUT.toMillis();
+    String told = "";
+    while (true) {
+      try {
+        step.take();
+        blockedByUsers = false;
+        return;
+      } catch (CommandException e) {
+        if (!e.getMessage().equals(told)) {
+          LOG.log(Level.WARNING, "waits to be detached: {0}", e.getMessage());
+          told = e.getMessage();
+        }
+        sync(); // This process may be killed before the device is free.
+        blockedByUsers = env.millis() > deadline;
+        pause();
+      }
+    }
+  }
+}

@@ -1,0 +1,144 @@
+package io.mirrorctl.attach;
+
+import com.google.common.base.Splitter;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.process.OwnJava;
+import java.io.BufferedReader;
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+
+/**
+ * {@code mirrorctl attach --foreground} in the background, from the Java and classes of this
+ * process.
+ */
+public final class AttachmentProcess {
+  private static final String SAID = "mirrorctl: ";
+  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+
+  /** By default, Java starts processes through a helper program that an upgrade may replace. */
+  private static final List<String> SUPERVISOR_OPTIONS =
+      List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");
+
+  private AttachmentProcess() {}
+
+  /**
+   * Starts it, and waits until the device is there. If this process is ended meanwhile, so is that.
+   *
+   * @param notes gets what it waits for, if it does
+   * @throws CommandException with what it says if it fails
+   */
+  public static void start(Attachment.Request request, Consumer<String> notes)
+      throws IOException, InterruptedException {
+    String name = request.array();
+    Path directory = Attachment.makeDirectory(name);
+    Path log = Files.createTempFile(directory, "log", ""); // others may start one at this moment
+    boolean _ = IoFlusher.become(); // so the new process is one
+    try {
+      Process process =
+          HostProgram.builder(command(request))
+              .directory(
+                  new File("/")) // else it would keep where it was started from being unmounted
+              .redirectErrorStream(false)
+              .redirectError(log.toFile())
+              .start();
+      process.getOutputStream().close();
+      var end = new Thread(process::destroy, "mirror-attach-end");
+      Runtime.getRuntime().addShutdownHook(end);
+      try (BufferedReader said = process.inputReader()) {
+        tellWhatItWaitsFor(process, said, log, notes);
+        if (said.readLine() == null) { // that it is ready is all it says there
+          throw failure(name, process.waitFor(), log);
+        }
+      }
+      boolean _ = Runtime.getRuntime().removeShutdownHook(end);
+      Files.move(log, directory.resolve("log"), StandardCopyOption.REPLACE_EXISTING);
+    } finally {
+      Files.deleteIfExists(log);
+    }
+  }
+
+  private static void tellWhatItWaitsFor(
+      Process process, BufferedReader said, Path log, Consumer<String> notes)
+      throws IOException, InterruptedException {
+    String told = "";
+    while (!said.ready() && !process.waitFor(LOOK_AGAIN.toMillis(), TimeUnit.MILLISECONDS)) {
+      String last = Files.readString(log).lines().reduce("", (_, line) -> line);
+      int from = last.indexOf(Attachment.WAITS);
+      if (from >= 0 && !last.equals(told)) {
+        notes.accept(last.substring(from));
+        told = last;
+      }
+    }
+  }
+
+  /** Returns the options of a JVM of an attachment, followed by those that the user has set. */
+  static List<String> javaOptions(List<String> specific) {
+    List<String> options = new ArrayList<>(List.of(OwnJava.SERIAL, "-Xlog:disable"));
+    options.addAll(specific);
+    options.addAll(OwnJava.LITTLE);
+    options.addAll(
+        Splitter.on(' ')
+            .omitEmptyStrings()
+            .splitToList(System.getenv().getOrDefault("MIRRORCTL_JAVA_OPTS", "")));
+    return options;
+  }
+
+  /** In a session of its own, so that it outlives the terminal. */
+  private static List<String> command(Attachment.Request request) {
+    List<String> command =
+        new ArrayList<>(
+            List.of("attach", request.array(), "--foreground", "--via", request.via().name()));
+    request.nodes().forEach(node -> command.addAll(List.of("--nbd", node.toString())));
+    add(command, "--at", request.at());
+    if (!request.mountOptions().isEmpty()) {
+      command.addAll(List.of("--mount-options", request.mountOptions()));
+    }
+    if (request.patient()) {
+      command.add("--wait");
+    }
+    add(command, "--disk-tls-ca", request.tls().authorities());
+    add(command, "--disk-tls-cert", request.tls().certificate());
+    add(command, "--disk-tls-key", request.tls().key());
+    List<String> process = new ArrayList<>(List.of("setsid"));
+    process.addAll(OwnJava.command(javaOptions(SUPERVISOR_OPTIONS), command));
+    return process;
+  }
+
+  private static void add(List<String> command, String option, Optional<Path> file) {
+    file.ifPresent(path -> command.addAll(List.of(option, path.toAbsolutePath().toString())));
+  }
+
+  private static CommandException failure(String array, int status, Path log) throws IOException {
+    ExitCode code =
+        Arrays.stream(ExitCode.values())
+            .filter(one -> one.code() == status)
+            .findFirst()
+            .orElse(ExitCode.FAILED);
+    String said = Files.readString(log).strip();
+    String why =
+        said.lines()
+            .filter(line -> line.startsWith(SAID))
+            .reduce((_, last) -> last)
+            .map(line -> line.substring(SAID.length()))
+            .orElseGet(() ->
+                "%s: its process ended with status %d: %s"
+                    .formatted(
+                        array,
+                        status,
+                        said.isEmpty()
+                            ? "it left no word; is there room in " + log.getParent() + "?"
+                            : said));
+    return new CommandException(code, why);
+  }
+}

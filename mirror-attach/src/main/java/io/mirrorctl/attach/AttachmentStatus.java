@@ -1,0 +1,74 @@
+package io.mirrorctl.attach;
+
+import java.io.IOException;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.NoSuchFileException;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * The state of an array that is attached to this host.
+ *
+ * @param since when the state began; for a dead attachment, when its last state began
+ * @param detail the reason for the state; empty if there is none
+ */
+public record AttachmentStatus(String array, State state, Instant since, String detail) {
+  /** What happens to the requests of an attached device. */
+  public enum State {
+    /** Requests are served. */
+    SERVING,
+    /** Requests are served by the previous version, because the installed one did not start. */
+    RELOAD_FAILED,
+    /** Requests wait because no node serves the array. */
+    WAITING_FOR_NODE,
+    /** Writes wait because the file systems under the members are full. */
+    WAITING_FOR_SPACE,
+    /** Requests wait for a new worker process. */
+    RESTARTING,
+    /** Requests fail because another host has attached the array. */
+    FAILED,
+    /** The device has been removed, and its last writes are being flushed. */
+    DETACHING,
+    /** Requests fail because the attachment's main process has exited. */
+    DEAD;
+
+    boolean isServing() {
+      return this == SERVING || this == RELOAD_FAILED;
+    }
+  }
+
+  /** Lists this host's attachments without touching their devices. Only root can see any. */
+  public static List<AttachmentStatus> ofThisHost() throws IOException {
+    List<AttachmentStatus> all = new ArrayList<>();
+    try {
+      for (String name : AttachedArray.names()) {
+        try {
+
+          AttachedArray.find(name).ifPresent(found -> all.add(found.status()));
+        } catch (NoSuchFileException e) {
+          // The array has been detached.
+        }
+      }
+    } catch (AccessDeniedException e) {
+      return List.of();
+    }
+    return all;
+  }
+
+  /** Returns what an operator should do, or an empty string if no action is needed. */
+  public String remedy() {
+    return switch (state) {
+      case SERVING, DETACHING -> "";
+      case RELOAD_FAILED ->
+          "repair the installation, then run systemctl reload mirrorctl-attach@" + array;
+      case WAITING_FOR_NODE -> "start a node that serves " + array;
+      case WAITING_FOR_SPACE -> "free space in the file systems that hold the members of " + array;
+      case RESTARTING ->
+          "if this persists, check the attachment's log, repair the installation and run systemctl reload mirrorctl-attach@"
+              + array;
+      case FAILED, DEAD ->
+          "run mirrorctl detach %s --force, and attach the array again".formatted(array);
+    };
+  }
+}

@@ -1,0 +1,323 @@
+package io.mirrorctl.attach;
+
+import com.google.common.collect.Iterables;
+import io.mirrorctl.attach.worker.FuseChannel;
+import io.mirrorctl.attach.worker.Geometry;
+import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * What makes a block device of this host from an array that this process reaches. Another process
+ * can undo what one that died has left.
+ */
+public enum HostDisk {
+  /** The kernel's own client. */
+  NBD {
+    @Override
+    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
+      List<KernelFile> sockets = KernelFile.socketPair();
+      try (KernelFile kernelEnd = sockets.getFirst()) {
+        server.serve(sockets.getLast());
+        Path device = KernelNbd.connect(kernelEnd, geometry);
+        try {
+          Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
+        } catch (IOException e) {
+          HostProgram.run("nbd-client", "-d", device.toString());
+          throw e;
+        }
+        return device;
+      }
+    }
+
+    @Override
+    void grow(Path directory, Path device, long bytes) throws IOException {
+      KernelNbd.resize(device, bytes);
+    }
+
+    @Override
+    boolean owns(Path directory, Path device) {
+      Path recorded = directory.resolve(CLIENT_PID);
+      try {
+        String client = Files.readString(sys(device, "pid"));
+        // Older releases did not record the client.
+        return Files.notExists(recorded) || Files.readString(recorded).equals(client);
+      } catch (IOException e) {
+        return false; // The device is not configured.
+      }
+    }
+
+    @Override
+    void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
+        throws IOException {
+      if (device.isPresent() && owns(directory, device.get())) {
+        HostProgram.run("nbd-client", "-d", device.get().toString());
+      }
+    }
+
+    @Override
+    boolean isPossible() {
+      return HostProgram.exists("nbd-client") && isLoaded();
+    }
+
+    private boolean isLoaded() {
+      if (!Files.exists(Path.of("/dev/nbd0")) && HostProgram.exists("modprobe")) {
+        try {
+          HostProgram.run("modprobe", "nbd");
+        } catch (IOException e) {
+          return false;
+        }
+      }
+      return Files.exists(Path.of("/dev/nbd0"));
+    }
+
+    @Override
+    String needs() {
+      return "the program nbd-client (Debian: the package nbd-client) and the kernel's module nbd";
+    }
+  },
+
+  /** A file that this process serves, and a loop device on that. */
+  FUSE {
+    private static final String FILE = "disk";
+
+    // where the kernel says a file is whose file system was taken away
+    private static final String NOWHERE = "/";
+
+    @Override
+    Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
+      disconnect(directory, Optional.empty(), true, env); // a process killed here leaves it
+      boolean done = false;
+      try {
+        Path file = directory.resolve(FILE);
+        Files.writeString(file, "");
+        server.serve(FuseChannel.mount(file));
+        learnSize(file);
+        String device =
+            HostProgram.run(
+                "losetup",
+                "--find",
+                "--show",
+                "--direct-io=on",
+                "--sector-size",
+                Integer.toString(geometry.sectorBytes()),
+                file.toString());
+        done = true;
+        return Path.of(device);
+      } finally {
+        if (!done) {
+          disconnect(directory, Optional.empty(), true, env);
+        }
+      }
+    }
+
+    @Override
+    void grow(Path directory, Path device, long bytes) throws IOException {
+      learnSize(directory.resolve(FILE));
+      HostProgram.run("losetup", "--set-capacity", device.toString());
+    }
+
+    @Override
+    boolean owns(Path directory, Path device) {
+      // The start of the path depends on symbolic links and on the reader's mount namespace.
+      String backing = file(device);
+      return backing.equals(NOWHERE)
+          || backing.contains("/" + directory.getFileName() + "/" + FILE);
+    }
+
+    // a loop device takes the size that the kernel has for the file, which asks for it only here
+    private void learnSize(Path file) throws IOException {
+      HostProgram.run("stat", file.toString());
+    }
+
+    // the device is known by its file, also if nobody has written down which one it is
+    @Override
+    void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
+        throws IOException {
+      Path file = directory.resolve(FILE);
+      Optional<Path> dead = device.filter(loop -> file(loop).equals(NOWHERE)); // it was unmounted
+      for (Path loop : Iterables.concat(loops(file), dead.stream().toList())) {
+        release(loop);
+        if (!force) {
+          String array = directory.getFileName().toString();
+          FileUsers.awaitFree(array, loop, () -> isOver(file, loop), env);
+        }
+      }
+      if (MountPoint.exists(file)) {
+        List<String> unmount = force ? List.of("umount", "--lazy") : List.of("umount");
+        HostProgram.run(
+            Stream.concat(unmount.stream(), Stream.of(file.toString())).toArray(String[]::new));
+      }
+    }
+
+    // while it is open, the kernel takes it away when the last program closes it
+    private void release(Path loop) throws IOException {
+      try {
+        HostProgram.run("losetup", "--detach", loop.toString());
+      } catch (IOException e) {
+        if (!file(loop).isEmpty()) { // else that has just been so
+          throw e;
+        }
+      }
+    }
+
+    private List<Path> loops(Path file) throws IOException {
+      try (Stream<Path> devices = Files.list(Path.of("/sys/block"))) {
+        return devices
+            .map(device -> Path.of("/dev").resolve(device.getFileName()))
+            .filter(device -> isOver(file, device))
+            .toList();
+      }
+    }
+
+    private boolean isOver(Path file, Path device) {
+      return file(device).startsWith(file.toString());
+    }
+
+    // what a loop device is over; empty if it is none, or not in use
+    private String file(Path device) {
+      try {
+        return Files.readString(sys(device, "loop/backing_file")).strip();
+      } catch (IOException e) {
+        return "";
+      }
+    }
+
+    @Override
+    boolean isPossible() {
+      return Files.exists(FuseChannel.DEVICE);
+    }
+
+    @Override
+    String needs() {
+      return FuseChannel.DEVICE + " and loop devices";
+    }
+  };
+
+  /** The socket that attachments of earlier releases leave in their directory. */
+  static final String SOCKET = "nbd";
+
+  /** The file with the process ID that the kernel shows for the attachment's NBD connection. */
+  static final String CLIENT_PID = "nbd-client.pid";
+
+  /** The index of the count of written sectors in a block device's {@code stat} file. */
+  private static final int SECTORS_WRITTEN = 6;
+
+  /** Serves the requests of a new device. */
+  interface Server {
+    /** Takes ownership of the descriptor on which the requests arrive. */
+    void serve(KernelFile requests) throws IOException;
+  }
+
+  /** Returns whether a device still belongs to the attachment with this directory. */
+  abstract boolean owns(Path directory, Path device);
+
+  /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
+  static long sectorsWritten(Path device) {
+    try {
+      return Long.parseLong(
+          Files.readString(sys(device, "stat")).strip().split(" +", -1)[SECTORS_WRITTEN]);
+    } catch (IOException e) {
+      return 0;
+    }
+  }
+
+  /** Creates the device and returns its path. */
+  abstract Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException;
+
+  /**
+   * Gives the device the size that the array has got, also while it is mounted.
+   *
+   * @param bytes more than it has
+   */
+  abstract void grow(Path directory, Path device, long bytes) throws IOException;
+
+  /**
+   * Takes it away, as far as it is there.
+   *
+   * @param device empty if nobody knows which one it is
+   * @param force without waiting for its users
+   * @throws CommandException if somebody goes on using it
+   */
+  abstract void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
+      throws IOException;
+
+  /** Whether this host has what it takes. */
+  abstract boolean isPossible();
+
+  abstract String needs();
+
+  /** A block device and its partitions, if it is there. */
+  static List<Path> parts(Path device) throws IOException {
+    Path disk = sys(device, "");
+    if (!Files.exists(disk)) {
+      return List.of();
+    }
+    try (Stream<Path> inside = Files.list(disk)) {
+      return Stream.concat(
+              Stream.of(device),
+              inside
+                  .filter(part -> Files.exists(part.resolve("partition")))
+                  .map(part -> device.resolveSibling(part.getFileName())))
+          .toList();
+    }
+  }
+
+  /** Returns the mount points of a device and of devices stacked on it, such as LVM volumes. */
+  static List<Path> directories(Path device) throws IOException {
+    List<Path> found = new ArrayList<>();
+    MountPoint.of(device).forEach(mount -> found.add(mount.path()));
+    for (Path part : parts(device)) {
+      try (Stream<Path> holders = Files.list(sys(part, "holders"))) {
+        for (Path holder : holders.toList()) {
+          found.addAll(directories(device.resolveSibling(holder.getFileName())));
+        }
+      }
+    }
+    return found;
+  }
+
+  /** The size that the kernel has for a block device. */
+  static long bytes(Path device) throws IOException {
+    return Long.parseLong(Files.readString(sys(device, "size")).strip()) * SectorRange.SECTOR_BYTES;
+  }
+
+  /** What the kernel reports about a disk or partition. */
+  static Path sys(Path device, String attribute) {
+    return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
+  }
+
+  /** The first that this host can do. */
+  public static HostDisk best() throws CommandException {
+    for (HostDisk way : values()) {
+      if (way.isPossible()) {
+        return way;
+      }
+    }
+    throw new CommandException(
+        ExitCode.FAILED,
+        "this host cannot make a disk of an array; install %s, or %s"
+            .formatted(FUSE.needs(), NBD.needs()));
+  }
+
+  /** This one, if the host can do it. */
+  public HostDisk checked() throws CommandException {
+    if (!isPossible()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "--via %s: this host lacks something; it takes %s"
+              .formatted(name().toLowerCase(Locale.ROOT), needs()));
+    }
+    return this;
+  }
+}

@@ -1,0 +1,67 @@
+package io.mirrorctl.attach;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.stream.Stream;
+
+/** Programs of this host that are run to their end. */
+public final class HostProgram {
+  /** Where root's programs are, also for a shell that does not look there. */
+  private static final String ROOTS = "/usr/sbin:/usr/bin:/sbin:/bin";
+
+  /** A child that inherited these would report its own state as that of the calling service. */
+  private static final List<String> SERVICE_VARIABLES =
+      List.of("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");
+
+  private HostProgram() {}
+
+  public static boolean exists(String name) {
+    return Stream.of((System.getenv().getOrDefault("PATH", "") + ":" + ROOTS).split(":", -1))
+        .filter(directory -> !directory.isEmpty())
+        .anyMatch(directory -> Files.isExecutable(Path.of(directory, name)));
+  }
+
+  /** How to start one. */
+  static ProcessBuilder builder(List<String> command) {
+    var builder = new ProcessBuilder(command);
+    builder.environment().merge("PATH", ROOTS, (own, more) -> own + ":" + more);
+    builder.environment().keySet().removeAll(SERVICE_VARIABLES);
+    builder.environment().put("LC_ALL", "C.UTF-8");
+    return builder.redirectErrorStream(true);
+  }
+
+  /** How one ended, and what it printed. */
+  public record End(int status, String said) {}
+
+  /**
+   * Runs one.
+   *
+   * @return what it printed
+   * @throws IOException with that, if it fails
+   */
+  public static String run(String... command) throws IOException {
+    End end = runToAnyEnd(command);
+    if (end.status() != 0) {
+      throw new IOException(
+          "%s failed: %s".formatted(String.join(" ", command), end.said().replace('\n', ' ')));
+    }
+    return end.said();
+  }
+
+  public static End runToAnyEnd(String... command) throws IOException {
+    Process process = builder(List.of(command)).start();
+    process.getOutputStream().close();
+    String said = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
+    try {
+      return new End(process.waitFor(), said);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while " + command[0] + " ran");
+    }
+  }
+}

@@ -1,0 +1,57 @@
+package io.mirrorctl.attach;
+
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+
+/** The attachments of this host, as seen by a node or disk server that is about to stop. */
+public final class LocalAttachments {
+  private static final System.Logger LOG = System.getLogger(LocalAttachments.class.getName());
+  private static final Duration HEARTBEAT_TIMEOUT = Duration.ofSeconds(30);
+
+  private LocalAttachments() {}
+
+  /**
+   * Waits until every attachment has written back its cached data or has stalled. All of them are
+   * asked, because one can depend on this process without being connected to it: through a disk, an
+   * embedded ZooKeeper, or as its next failover path.
+   */
+  public static void awaitWriteback(Env env) {
+    List<String> names;
+    try {
+      names = AttachedArray.names();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "only root can list the attachments of this host", e);
+      return;
+    }
+    names.stream()
+        .map(name -> CompletableFuture.runAsync(() -> awaitWriteback(name, env), env.ioOrHere()))
+        .toList()
+        .forEach(CompletableFuture::join);
+  }
+
+  private static void awaitWriteback(String name, Env env) {
+    Path socket = AttachedArray.directory(name).resolve(WritebackSocket.NAME);
+    try {
+      if (AttachedArray.find(name).isEmpty()) {
+        return;
+      }
+      LOG.log(Level.INFO, "{0}: waiting for the attachment to write back its data", name);
+      if (!WritebackSocket.request(socket, HEARTBEAT_TIMEOUT, env)) {
+        LOG.log(
+            Level.WARNING,
+            "{0}: the attachment does not respond and may hold unwritten data; start this server"
+                + " again and detach the array before you shut down the host",
+            name);
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, name + ": the attachment has exited, or runs an older release", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+}

@@ -1,0 +1,83 @@
+package io.mirrorctl.attach;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.util.regex.Matcher.quoteReplacement;
+
+import java.io.IOException;
+import java.net.URI;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashSet;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Set;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+
+/**
+ * A mount, as the kernel lists it.
+ *
+ * @param device numbers of the device, {@code major:minor}
+ * @param type of the file system
+ * @param source what was mounted
+ */
+record MountPoint(Path path, String device, String type, String source) {
+  private static final Pattern ESCAPED = Pattern.compile("\\\\([0-3][0-7]{2})");
+
+  /** All of this process's view, in the order in which they were made. */
+  static List<MountPoint> all() throws IOException {
+    try (Stream<String> lines = Files.lines(Path.of("/proc/self/mountinfo"), ISO_8859_1)) {
+      return lines.map(MountPoint::parse).toList();
+    }
+  }
+
+  private static MountPoint parse(String line) {
+    String[] fields = line.split(" ", 6);
+    String[] behind = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
+    return new MountPoint(path(fields[4]), fields[2], behind[0], behind[1]);
+  }
+
+  /**
+   * Those of a block device and its partitions; the last one first, as they are to be taken away.
+   */
+  static List<MountPoint> of(Path device) throws IOException {
+    Set<String> wanted = new HashSet<>();
+    for (Path part : HostDisk.parts(device)) {
+      wanted.add(part.toString());
+      wanted.add(Files.readString(HostDisk.sys(part, "dev")).strip());
+    }
+    return all().stream()
+        .filter(mount -> wanted.contains(mount.isOfDisk() ? mount.device : mount.source))
+        .toList()
+        .reversed();
+  }
+
+  /** Others have numbers of their own, also some that are on a disk, such as btrfs. */
+  private boolean isOfDisk() {
+    return !device.startsWith("0:");
+  }
+
+  /** Whether a program has the device open as long as it is mounted, as for NTFS. */
+  boolean isOfProgram() {
+    return type.startsWith("fuse");
+  }
+
+  static boolean exists(Path path) throws IOException {
+    return all().stream().anyMatch(mount -> mount.path.equals(path));
+  }
+
+  /** Names of files are bytes, which need not be text; a URL can have all of them. */
+  static Path path(String field) {
+    String name =
+        ESCAPED.matcher(field).replaceAll(match -> quoteReplacement(character(match.group(1))));
+    var url = new StringBuilder("file://");
+    for (byte octet : name.getBytes(ISO_8859_1)) {
+      url.append(octet == '/' ? "/" : "%" + HexFormat.of().toHexDigits(octet));
+    }
+    return Path.of(URI.create(url.toString()));
+  }
+
+  private static String character(String octal) {
+    return Character.toString(Integer.parseInt(octal, 8));
+  }
+}

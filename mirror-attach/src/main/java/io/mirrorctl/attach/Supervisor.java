@@ -1,0 +1,211 @@
+package io.mirrorctl.attach;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.attach.worker.ControlChannel;
+import io.mirrorctl.attach.worker.KernelFile;
+import io.mirrorctl.attach.worker.RetryDelays;
+import io.mirrorctl.attach.worker.WorkerConfig;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import java.io.Closeable;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Keeps one worker process running for an attached device.
+ *
+ * <p>This process holds the kernel's descriptor, so requests wait while there is no worker. It
+ * holds it as its standard input, because Java passes only the standard streams to a child process.
+ *
+ * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new
+ * worker first, so an installation that does not start never interrupts the device.
+ *
+ * <p>Threading: any thread.
+ */
+final class Supervisor implements Closeable {
+  private static final System.Logger LOG = System.getLogger(Supervisor.class.getName());
+
+  private static final Duration MAX_RESTART_DELAY = Duration.ofSeconds(2);
+
+  /** A worker that has run for this long is restarted without a delay. */
+  private static final long STABLE_MILLIS = 2_000;
+
+  /** The owner of the block device. */
+  interface Device {
+    /** Reports the size that the device should have. */
+    void resize(long bytes);
+
+    /** Reports that the kernel has closed the device. */
+    void closed();
+
+    /** Returns the directories whose content is stored on the device. */
+    List<Path> directories() throws IOException;
+  }
+
+  private final WorkerConfig config;
+  private final Path socket;
+  private final WorkerState state;
+  private final Device device;
+  private final Env env;
+  private final CompletableFuture<Boolean> firstReport = new CompletableFuture<>();
+  private final CompletableFuture<Boolean> detachRequested = new CompletableFuture<>();
+
+  /** Completes when no more workers are needed, with the result of the final flush. */
+  private final CompletableFuture<Boolean> finished = new CompletableFuture<>();
+
+  private volatile @Nullable WorkerProcess current;
+
+  /** A worker that a reload has started and that waits for the current one to exit. */
+  @GuardedBy("this")
+  private @Nullable WorkerProcess standby;
+
+  Supervisor(WorkerConfig config, Path directory, WorkerState state, Device device, Env env) {
+    this.config = config;
+    this.socket = directory.resolve(WorkerProcess.SOCKET);
+    this.state = state;
+    this.device = device;
+    this.env = env;
+  }
+
+  /**
+   * Takes ownership of the kernel's descriptor and starts the first worker.
+   *
+   * @param beforeServing runs when the worker is ready to connect to a node
+   */
+  void start(KernelFile kernel, Runnable beforeServing) throws IOException {
+    kernel.moveTo(KernelFile.STANDARD_INPUT);
+    try {
+      current = startWorker(WorkerProcess.installedCommand(socket));
+      beforeServing.run();
+      env.io().execute(this::supervise);
+      boolean _ = Await.joined(firstReport);
+    } catch (IOException e) {
+      close();
+      throw new IOException("the worker process does not start: " + e.getMessage(), e);
+    }
+  }
+
+  private synchronized WorkerProcess startWorker(List<String> command) throws IOException {
+    List<Path> directories = device.directories();
+    WorkerProcess worker = WorkerProcess.start(command, socket, config, env);
+    for (Path file : worker.files()) {
+      if (directories.stream().anyMatch(file::startsWith)) {
+        worker.close();
+        throw new IOException(
+            "%s is stored on the array that it would serve; move it to another file system"
+                .formatted(file));
+      }
+    }
+    return worker;
+  }
+
+  private void supervise() {
+    var backoff = new RetryDelays(MAX_RESTART_DELAY);
+    try {
+      while (!finished.isDone()) {
+        long start = env.millis();
+        int status = current.serve(state.node(), detachRequested, this::handle);
+        if (!firstReport.isDone()) {
+          firstReport.completeExceptionally(new IOException("it exited with status " + status));
+          return;
+        }
+        if (env.millis() - start >= STABLE_MILLIS) {
+          backoff.reset();
+        }
+        if (status != 0 && !finished.isDone()) {
+          state.restarting(
+              "the worker process exited with status %d and is being restarted".formatted(status));
+        }
+        replaceWorker(backoff);
+      }
+    } catch (InterruptedException | RuntimeException | Error e) {
+      finished.complete(false);
+      firstReport.completeExceptionally(e);
+      state.restarting(
+          "the worker process cannot be restarted (%s); %s".formatted(e, AttachLock.FOR_GOOD));
+    }
+  }
+
+  /** Tries the last worker's version and the installed version alternately until one starts. */
+  private void replaceWorker(RetryDelays backoff) throws InterruptedException {
+    for (boolean installed = false;
+        !promoteStandby() && !Await.ends(finished, backoff.next());
+        installed = !installed) {
+      try {
+        prepareStandby(installed ? WorkerProcess.installedCommand(socket) : current.command());
+      } catch (IOException | OutOfMemoryError e) {
+        state.restarting("the worker process does not start: " + e.getMessage());
+      }
+    }
+  }
+
+  private synchronized void prepareStandby(List<String> command) throws IOException {
+    if (standby == null) {
+      standby = startWorker(command);
+    }
+  }
+
+  private synchronized boolean promoteStandby() {
+    if (standby == null) {
+      return false;
+    }
+    current = standby;
+    standby = null;
+    return true;
+  }
+
+  private void handle(ControlChannel.Message report) {
+    switch (report.type()) {
+      case SIZE -> env.ioWhenPossible(() -> device.resize(Long.parseLong(report.text())));
+      case CLOSED -> device.closed();
+      case DETACHED -> finished.complete(Boolean.parseBoolean(report.text()));
+      default -> state.update(report);
+    }
+    firstReport.complete(true);
+  }
+
+  /** Replaces the worker with one of the installed version, if that version starts. */
+  synchronized void reload() {
+    if (!firstReport.isDone() || finished.isDone()) {
+      return;
+    }
+    try {
+      WorkerProcess next = startWorker(WorkerProcess.installedCommand(socket));
+      if (standby != null) {
+        standby.close();
+      }
+      standby = next;
+      state.reloaded("");
+      current.stop();
+      LOG.log(System.Logger.Level.INFO, "switched to a worker of the installed version");
+    } catch (IOException e) {
+      state.reloaded(
+          "the reload failed, so the previous version is still running: " + e.getMessage());
+    }
+  }
+
+  /**
+   * Flushes and releases the array, waiting for a node if necessary. Returns false on data loss.
+   */
+  boolean detach() {
+    detachRequested.complete(true);
+    return current == null || finished.join();
+  }
+
+  /** Stops the worker and closes the kernel's descriptor, which fails all remaining requests. */
+  @Override
+  public synchronized void close() throws IOException {
+    finished.complete(false);
+    do {
+      if (current != null) {
+        current.close();
+      }
+    } while (promoteStandby());
+    KernelFile.open(Path.of("/dev/null")).moveTo(KernelFile.STANDARD_INPUT);
+  }
+}

@@ -1,0 +1,174 @@
+package io.mirrorctl.attach;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.base.Splitter;
+import io.mirrorctl.attach.worker.ControlChannel;
+import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.attach.worker.WorkerConfig;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.process.OwnJava;
+import java.io.EOFException;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+
+/** A worker as its supervisor sees it. The worker inherits the supervisor's standard input. */
+final class WorkerProcess {
+  /** The name of the socket in the attachment's directory to which a new worker connects. */
+  static final String SOCKET = "ctl";
+
+  /** In a source checkout, the launcher may have to build the program first. */
+  private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
+
+  private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
+
+  private final Process process;
+  private final ControlChannel channel;
+  private final List<Path> files;
+  private final List<String> command;
+
+  private WorkerProcess(Process process, ControlChannel channel, List<Path> files)
+      throws IOException {
+    this.process = process;
+    this.channel = channel;
+    this.files = files;
+    String line =
+        new String(Files.readAllBytes(Path.of("/proc/" + process.pid(), "cmdline")), UTF_8);
+    this.command = Splitter.on('\0').omitEmptyStrings().splitToList(line);
+    if (command.isEmpty()) {
+      throw new EOFException();
+    }
+  }
+
+  /** Returns the command that starts a worker of the version that is installed when it runs. */
+  static List<String> installedCommand(Path socket) {
+    String launcher = System.getenv("MIRRORCTL_LAUNCHER");
+    return launcher != null
+        ? List.of(launcher, Worker.COMMAND, socket.toString())
+        : OwnJava.command(
+            AttachmentProcess.javaOptions(Worker.JAVA_OPTIONS),
+            List.of(Worker.COMMAND, socket.toString()));
+  }
+
+  /** Starts a worker and waits until it is ready. It touches no request before {@link #serve}. */
+  static WorkerProcess start(List<String> command, Path socket, WorkerConfig config, Env env)
+      throws IOException {
+    Files.deleteIfExists(socket);
+    try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      listener.bind(UnixDomainSocketAddress.of(socket));
+      Process process =
+          HostProgram.builder(command)
+              .redirectErrorStream(false)
+              .inheritIO()
+              .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+              .start();
+      var ready = Await.start(env.io(), () -> handshake(process, listener, config));
+      var _ = process.onExit().thenRun(() -> stopAccepting(listener));
+      Future<?> timeout = env.after(START_TIMEOUT, () -> kill(process.toHandle()));
+      try {
+        return Await.joined(ready);
+      } catch (IOException e) {
+        kill(process.toHandle());
+        int status = process.onExit().join().exitValue();
+        throw e.getMessage() != null
+            ? e
+            : new IOException("%s exited with status %d".formatted(command.getFirst(), status), e);
+      } finally {
+        timeout.cancel(false);
+      }
+    } finally {
+      Files.deleteIfExists(socket);
+    }
+  }
+
+  private static void stopAccepting(ServerSocketChannel listener) {
+    try {
+      listener.close();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  private static WorkerProcess handshake(
+      Process process, ServerSocketChannel listener, WorkerConfig config) throws IOException {
+    var channel = new ControlChannel(listener.accept());
+    try {
+      channel.send(ControlChannel.Type.CONFIGURE, config.encode());
+      ControlChannel.Message reply = channel.receive();
+      if (reply.type() != ControlChannel.Type.READY) {
+        throw new IOException(reply.text());
+      }
+      return new WorkerProcess(process, channel, reply.text().lines().map(Path::of).toList());
+    } catch (IOException e) {
+      channel.close();
+      throw e;
+    }
+  }
+
+  /** Kills a process and its descendants, any of which may hold the device's descriptor. */
+  static void kill(ProcessHandle process) {
+    List<ProcessHandle> descendants = process.descendants().toList();
+    process.destroyForcibly();
+    descendants.forEach(ProcessHandle::destroyForcibly);
+  }
+
+  /** Returns the files that the worker needs in order to run. */
+  List<Path> files() {
+    return files;
+  }
+
+  /** Returns the command that starts this worker's version again, bypassing the launcher. */
+  List<String> command() {
+    return command;
+  }
+
+  /** Lets the worker serve, and passes on its reports until it exits. Returns its exit status. */
+  int serve(
+      int preferredNode,
+      CompletableFuture<?> detachRequested,
+      Consumer<ControlChannel.Message> reports) {
+    channel.send(ControlChannel.Type.SERVE, Integer.toString(preferredNode));
+    var _ = detachRequested.thenRun(() -> channel.send(ControlChannel.Type.DETACH, ""));
+    try {
+      while (true) {
+        reports.accept(channel.receive());
+      }
+    } catch (IOException e) {
+      // The worker has exited or is about to.
+    } finally {
+      close();
+    }
+    return process.exitValue();
+  }
+
+  /** Asks the worker to exit, kills it if it does not, and waits until it has exited. */
+  void stop() {
+    channel.send(ControlChannel.Type.STOP, "");
+    process
+        .onExit()
+        .completeOnTimeout(process, STOP_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)
+        .join();
+    if (process.isAlive()) {
+      kill(process.toHandle());
+      process.onExit().join();
+    }
+  }
+
+  /** Stops the worker and discards its unread reports. */
+  void close() {
+    stop();
+    channel.close();
+  }
+}

@@ -1,0 +1,42 @@
+package io.mirrorctl.attach;
+
+import java.time.Duration;
+
+/**
+ * Distinguishes a slow writeback, for which a shutdown must wait, from a stalled one.
+ *
+ * <p>Threading: any thread.
+ */
+final class WritebackProgress {
+  /** A single flush shows no progress until it completes, so this timeout is generous. */
+  private static final Duration STALL_TIMEOUT = Duration.ofMinutes(2);
+
+  private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(20);
+
+  private long sectors;
+  private long lastWriteMillis;
+  private long lastConnectedMillis;
+
+  WritebackProgress(long nowMillis) {
+    lastWriteMillis = nowMillis;
+    lastConnectedMillis = nowMillis;
+  }
+
+  /**
+   * Records a sample, and returns whether the writeback can still be expected to finish.
+   *
+   * @param sectorsWritten the device's count of written sectors
+   * @param connected whether a node serves the attachment
+   */
+  synchronized boolean sample(long nowMillis, long sectorsWritten, boolean connected) {
+    if (sectorsWritten != sectors) {
+      sectors = sectorsWritten;
+      lastWriteMillis = nowMillis;
+    }
+    if (connected) {
+      lastConnectedMillis = nowMillis;
+    }
+    return nowMillis - lastWriteMillis < STALL_TIMEOUT.toMillis()
+        && nowMillis - lastConnectedMillis < FAILOVER_TIMEOUT.toMillis();
+  }
+}

@@ -1,0 +1,136 @@
+package io.mirrorctl.attach;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.ClosedChannelException;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+
+/**
+ * The Unix socket on which a stopping server asks an attachment to write back its cached data.
+ *
+ * <p>Connecting is the request. The attachment sends one byte per second as a heartbeat, and closes
+ * the connection when the writeback has finished or stalled. The server cannot call {@code sync}
+ * itself: on a stalled array that call cannot be interrupted, and it would block the restart that
+ * the array needs.
+ */
+final class WritebackSocket implements Closeable {
+  private static final System.Logger LOG = System.getLogger(WritebackSocket.class.getName());
+
+  /** The name of the socket in the attachment's directory. */
+  static final String NAME = "sync";
+
+  private static final Duration HEARTBEAT = Duration.ofSeconds(1);
+
+  private final ServerSocketChannel listener;
+  private final Runnable writeback;
+  private final Supplier<BooleanSupplier> progress;
+  private final Env env;
+
+  private WritebackSocket(
+      ServerSocketChannel listener,
+      Runnable writeback,
+      Supplier<BooleanSupplier> progress,
+      Env env) {
+    this.listener = listener;
+    this.writeback = writeback;
+    this.progress = progress;
+    this.env = env;
+  }
+
+  /**
+   * Starts to accept requests.
+   *
+   * @param writeback runs for each request, and returns when the server may stop
+   * @param progress creates, for each request, a check of whether the server should keep waiting
+   */
+  static WritebackSocket listen(
+      Path path, Runnable writeback, Supplier<BooleanSupplier> progress, Env env)
+      throws IOException {
+    Files.deleteIfExists(path);
+    ServerSocketChannel listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
+    try {
+      listener.bind(UnixDomainSocketAddress.of(path));
+    } catch (IOException e) {
+      listener.close();
+      throw new IOException("cannot listen at %s: %s".formatted(path, e.getMessage()), e);
+    }
+    var socket = new WritebackSocket(listener, writeback, progress, env);
+    env.io().execute(socket::acceptAll);
+    return socket;
+  }
+
+  private void acceptAll() {
+    try {
+      while (true) {
+        SocketChannel server = listener.accept();
+        env.ioWhenPossible(() -> reply(server));
+      }
+    } catch (ClosedChannelException e) {
+      // The array has been detached.
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "cannot accept writeback requests; detach before a shutdown: {0}", e);
+    }
+  }
+
+  private void reply(SocketChannel server) {
+    try (server) {
+      BooleanSupplier advancing = progress.get();
+      Future<?> done =
+          Await.start(
+              env.io(),
+              () -> {
+                writeback.run();
+                return true;
+              });
+      while (!Await.ends(done, HEARTBEAT)) {
+        if (!advancing.getAsBoolean()) {
+          LOG.log(Level.WARNING, "writeback has stalled; a stopping server no longer waits for it");
+          return;
+        }
+        server.write(ByteBuffer.allocate(1));
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "the server that requested a writeback has exited", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Requests a writeback and waits for it.
+   *
+   * @return false if the attachment sent no heartbeat within the timeout
+   */
+  static boolean request(Path path, Duration timeout, Env env)
+      throws IOException, InterruptedException {
+    try (SocketChannel attachment = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
+      while (true) {
+        var read = Await.start(env.io(), () -> attachment.read(ByteBuffer.allocate(1)));
+        if (!Await.ends(read, timeout)) {
+          return false;
+        }
+        if (Await.joined(read) < 0) {
+          return true;
+        }
+      }
+    }
+  }
+
+  @Override
+  public void close() throws IOException {
+    listener.close();
+  }
+}

@@ -1,0 +1,214 @@
+package io.mirrorctl.attach.worker;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.net.Endpoint;
+import java.io.EOFException;
+import java.io.IOException;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The worker's I/O thread. It drives the {@link DataPath}, replaces lost connections and reports to
+ * the supervisor. Blocking work runs on other threads, which pass their results back as tasks.
+ */
+final class EventLoop {
+  private static final int TICK_MILLIS = 250;
+  private static final long SIZE_INTERVAL_MILLIS = 2_000;
+
+  private final RequestLog log;
+  private final DataPath path;
+  private final NodeSearch search;
+  private final ControlChannel supervisor;
+  private final List<NbdUri> nodes;
+  private final Env env;
+  private final Poller poller = new Poller();
+  private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
+
+  /** Completes when the first connection attempt has ended. */
+  private final CompletableFuture<Boolean> attempted = new CompletableFuture<>();
+
+  private @Nullable NbdPipeline pipeline;
+  private int node;
+  private int socket;
+  private long nextTickMillis = Long.MIN_VALUE;
+  private long nextSizeMillis = Long.MIN_VALUE;
+  private ControlChannel.@Nullable Message reported;
+  private boolean closeReported;
+  private boolean stopped;
+
+  EventLoop(WorkerConfig config, RequestLog log, ControlChannel supervisor, Env env)
+      throws IOException {
+    KernelChannel kernel =
+        config.fuse()
+            ? new FuseChannel(KernelFile.STANDARD_INPUT, log, config.geometry())
+            : new NbdChannel(KernelFile.STANDARD_INPUT, log);
+    this.log = log;
+    this.nodes = config.nodes();
+    this.path = new DataPath(log, kernel, nodes.size(), env);
+    this.search = new NodeSearch(config, env);
+    this.supervisor = supervisor;
+    this.env = env;
+  }
+
+  /** Serves the device until {@link #stop} is called. */
+  void run(int preferredNode) throws IOException {
+    if (log.isRevoked()) {
+      revoke("this host has lost its claim to the array; " + AttachLock.FOR_GOOD);
+    } else {
+      startSearch(preferredNode);
+    }
+    while (!stopped) {
+      turn();
+    }
+  }
+
+  private void turn() throws IOException {
+    boolean sentAll = true;
+    try {
+      if (pipeline != null && poller.isReadable(Poller.NODE)) {
+        pipeline.receive();
+      }
+      while (!tasks.isEmpty()) {
+        tasks.remove().run();
+      }
+      path.advance(poller.isReadable(Poller.KERNEL));
+      sentAll = pipeline == null || pipeline.send();
+      if (env.millis() >= nextTickMillis) {
+        tick();
+      }
+    } catch (IOException e) {
+      connectionLost(e);
+    }
+    poller.watch(
+        Poller.KERNEL,
+        KernelFile.STANDARD_INPUT.descriptor(),
+        path.intake() == KernelChannel.Received.NOTHING,
+        path.hasUnsentReplies());
+    poller.watch(Poller.NODE, socket, pipeline != null, pipeline != null && !sentAll);
+    poller.await(stopped || path.intake() == KernelChannel.Received.REQUEST ? 0 : TICK_MILLIS);
+  }
+
+  private void tick() throws IOException {
+    nextTickMillis = env.millis() + TICK_MILLIS;
+    if (path.intake() == KernelChannel.Received.CLOSED && !closeReported) {
+      closeReported = true;
+      supervisor.send(ControlChannel.Type.CLOSED, "");
+    }
+    if (pipeline != null) {
+      pipeline.checkTimeout(path.timeout());
+      reportConnection();
+      if (env.millis() >= nextSizeMillis) {
+        querySize(pipeline, node);
+      }
+    }
+  }
+
+  private void querySize(NbdPipeline current, int index) {
+    nextSizeMillis = Long.MAX_VALUE;
+    env.ioWhenPossible(() -> {
+      try {
+        long bytes = search.sizeAt(index);
+        post(() -> {
+          if (pipeline == current) {
+            path.resized(bytes);
+            supervisor.send(ControlChannel.Type.SIZE, Long.toString(log.deviceBytes()));
+          }
+        });
+      } catch (IOException e) {
+        // The query is repeated.
+      } finally {
+        post(() -> nextSizeMillis = env.millis() + SIZE_INTERVAL_MILLIS);
+      }
+    });
+  }
+
+  private void connectionLost(IOException cause) {
+    pipeline.close();
+    pipeline = null;
+    path.disconnected(cause);
+    report(
+        path.isOutOfSpace() ? ControlChannel.Type.NO_SPACE : ControlChannel.Type.NO_NODE,
+        "lost the connection to %s: %s".formatted(nodes.get(node).address(), cause.getMessage()));
+    startSearch(node + 1);
+  }
+
+  private void startSearch(int first) {
+    long bytes = log.deviceBytes();
+    env.ioWhenPossible(() -> {
+      try {
+        var found =
+            search.reattach(
+                first, bytes, reason -> post(() -> report(ControlChannel.Type.NO_NODE, reason)));
+        post(() -> connected(found));
+      } catch (IOException e) {
+        post(() -> revoke(e.getMessage()));
+      } catch (InterruptedException e) {
+        throw new IllegalStateException("the search for a node was interrupted", e);
+      }
+    });
+  }
+
+  private void connected(NodeSearch.Found<NbdPipeline> found) {
+    pipeline = found.connection();
+    node = found.node();
+    KernelFile file = KernelFile.of(pipeline.channel());
+    if (nodes.get(node).address() instanceof Endpoint.Unix) {
+      file.enlargeSendBuffer();
+    }
+    socket = file.descriptor();
+    path.resized(pipeline.sizeBytes());
+    path.connected(new NodeConnection.OverNbd(pipeline));
+    reportConnection();
+  }
+
+  private void revoke(String reason) {
+    log.revoke();
+    report(ControlChannel.Type.REVOKED, reason);
+  }
+
+  private void reportConnection() {
+    report(
+        path.isOutOfSpace() ? ControlChannel.Type.NO_SPACE : ControlChannel.Type.CONNECTED,
+        Integer.toString(node));
+  }
+
+  private void report(ControlChannel.Type type, String text) {
+    if (reported == null || reported.type() != type || !reported.text().equals(text)) {
+      reported = new ControlChannel.Message(type, text);
+      supervisor.send(type, text);
+    }
+    attempted.complete(true);
+  }
+
+  /** Flushes the array, releases it and stops. Any thread may call this. */
+  void detach() {
+    var _ =
+        attempted.thenRun(() -> post(() -> path.flush(success -> post(() -> release(success)))));
+  }
+
+  private void release(boolean flushed) {
+    if (pipeline != null) {
+      pipeline.detach();
+      pipeline = null;
+      path.disconnected(new EOFException("the array has been detached"));
+    }
+    supervisor.send(ControlChannel.Type.DETACHED, Boolean.toString(flushed));
+    stopped = true;
+  }
+
+  /** Makes {@link #run} return. Any thread may call this. */
+  void stop() {
+    post(() -> stopped = true);
+  }
+
+  private void post(Runnable task) {
+    tasks.add(task);
+    poller.wakeUp();
+  }
+}

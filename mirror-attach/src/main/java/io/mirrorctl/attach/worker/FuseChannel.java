@@ -1,0 +1,238 @@
+package io.mirrorctl.attach.worker;
+
+import static com.google.common.base.Preconditions.checkState;
+
+import java.io.IOException;
+import java.lang.foreign.Arena;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+
+/**
+ * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
+ * ignores a second reply to a request.
+ *
+ * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If it
+ * were killed during that call, the kernel would keep the descriptor open and wait for a reply.
+ */
+public final class FuseChannel implements KernelChannel {
+  public static final Path DEVICE = Path.of("/dev/fuse");
+
+  // Opcodes.
+  private static final int FORGET = 2;
+  private static final int GETATTR = 3;
+  private static final int OPEN = 14;
+  private static final int READ = 15;
+  private static final int WRITE = 16;
+  private static final int STATFS = 17;
+  private static final int RELEASE = 18;
+  private static final int FSYNC = 20;
+  private static final int INIT = 26;
+  private static final int BATCH_FORGET = 42;
+  private static final int FALLOCATE = 43;
+
+  // The protocol version of Linux 5.2, and the flags of INIT and OPEN.
+  private static final int MAJOR = 7;
+  private static final int MINOR = 31;
+  private static final int ASYNC_READ = 1;
+  private static final int BIG_WRITES = 1 << 5;
+  private static final int ASYNC_DIRECT_IO = 1 << 15;
+  private static final int MAX_PAGES = 1 << 22;
+  private static final int DIRECT_IO = 1;
+  private static final int PARALLEL_DIRECT_WRITES = 1 << 6;
+
+  // Flags of fallocate(2) and mount(2).
+  private static final int KEEP_SIZE = 0x01;
+  private static final int PUNCH_HOLE = 0x02;
+  private static final int ZERO_RANGE = 0x10;
+  private static final int MS_NOSUID = 2;
+  private static final int MS_NODEV = 4;
+
+  // Offsets in a request. The data of a write follows these MESSAGE_BYTES.
+  private static final int OPCODE = 4;
+  private static final int UNIQUE = 8;
+  private static final int OFFSET = 48;
+  private static final int LENGTH = 56;
+  private static final int MODE = 64;
+  private static final int INIT_READ_AHEAD = 48;
+  private static final int INIT_FLAGS = 52;
+  private static final int MESSAGE_BYTES = 80;
+
+  private static final int REPLY_HEADER_BYTES = 16;
+  private static final int ROOT = 1;
+  private static final int REGULAR_FILE = 0100600;
+  private static final int MAX_BYTES = 1 << 20;
+  private static final short MAX_IN_FLIGHT = 128;
+
+  private final KernelFile kernel;
+  private final RequestLog log;
+  private final ByteBuffer memory;
+  private final Geometry geometry;
+  private final IoVector vector = new IoVector();
+  private final ByteBuffer reply = SystemCall.struct(128);
+  private final long replyAddress = SystemCall.address(reply);
+
+  FuseChannel(KernelFile kernel, RequestLog log, Geometry geometry) {
+    this.kernel = kernel;
+    this.log = log;
+    this.memory = log.memory();
+    this.geometry = geometry;
+  }
+
+  /** Mounts a FUSE file over an existing file and returns the source of its requests. */
+  public static KernelFile mount(Path file) throws IOException {
+    KernelFile kernel = KernelFile.open(DEVICE);
+    String options =
+        "fd=%s,rootmode=%o,user_id=0,group_id=0,max_read=%s"
+            .formatted(kernel.descriptor(), REGULAR_FILE, MAX_BYTES);
+    try (Arena arena = Arena.ofConfined()) {
+      SystemCall.check(
+          "mounting " + file,
+          SystemCall.MOUNT.call(
+              arena.allocateFrom("mirrorctl").address(),
+              arena.allocateFrom(file.toString()).address(),
+              arena.allocateFrom("fuse").address(),
+              MS_NOSUID | MS_NODEV,
+              arena.allocateFrom(options).address()));
+      return kernel;
+    } catch (IOException e) {
+      kernel.close();
+      throw e;
+    }
+  }
+
+  @Override
+  public Received receive(KernelRequest request) {
+    int message = log.messageStart(request);
+    while (true) {
+      if (memory.getInt(message) == 0) { // A message starts with its length.
+        if (!log.place(request, MAX_BYTES)) {
+          return Received.NO_ROOM;
+        }
+        vector.set(
+            log.address(message), MESSAGE_BYTES, log.address(log.dataStart(request)), MAX_BYTES);
+        int result = SystemCall.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+        if (result < 0) {
+          memory.putInt(message, 0);
+          return switch (-result) {
+            case SystemCall.EAGAIN, SystemCall.ENOENT -> Received.NOTHING;
+            case SystemCall.ENODEV -> Received.CLOSED;
+            default ->
+                throw new IllegalStateException(
+                    "reading a FUSE request failed with errno " + -result);
+          };
+        }
+      }
+      if (parse(request, message)) {
+        return Received.REQUEST;
+      }
+      answerLocally(request, message);
+      memory.putInt(message, 0);
+    }
+  }
+
+  /** Returns false if the message needs no I/O on the array. */
+  private boolean parse(KernelRequest request, int message) {
+    request.offset = memory.getLong(message + OFFSET);
+    request.length = memory.getInt(message + LENGTH);
+    switch (memory.getInt(message + OPCODE)) {
+      case READ -> {
+        request.kind = KernelRequest.Kind.READ;
+        request.length = Math.clamp(log.deviceBytes() - request.offset, 0, request.length);
+        boolean _ = log.place(request, request.dataBytes()); // A smaller gap may be enough.
+      }
+      case WRITE -> request.kind = KernelRequest.Kind.WRITE;
+      case FSYNC -> request.kind = KernelRequest.Kind.FLUSH;
+      case FALLOCATE -> {
+        int mode = memory.getInt(message + MODE) & ~KEEP_SIZE;
+        request.kind = mode == ZERO_RANGE ? KernelRequest.Kind.ZERO : KernelRequest.Kind.DISCARD;
+        request.length = memory.getLong(message + LENGTH);
+        return mode == ZERO_RANGE || (mode == PUNCH_HOLE && geometry.discards());
+      }
+      default -> {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private void answerLocally(KernelRequest request, int message) {
+    reply.position(REPLY_HEADER_BYTES);
+    int errno = 0;
+    switch (memory.getInt(message + OPCODE)) {
+      case FORGET, BATCH_FORGET -> {
+        return;
+      }
+      case INIT ->
+          putInit(memory.getInt(message + INIT_READ_AHEAD), memory.getInt(message + INIT_FLAGS));
+      case GETATTR -> putAttributes();
+      case STATFS -> putStatistics();
+      case OPEN -> reply.putLong(0).putInt(DIRECT_IO | PARALLEL_DIRECT_WRITES).putInt(0);
+      case RELEASE -> {}
+      case FALLOCATE -> errno = SystemCall.EOPNOTSUPP;
+      default -> errno = SystemCall.ENOSYS;
+    }
+    send(request, errno, 0);
+  }
+
+  @Override
+  public boolean reply(KernelRequest request) {
+    reply.position(REPLY_HEADER_BYTES);
+    if (request.errno == 0 && request.kind == KernelRequest.Kind.WRITE) {
+      reply.putInt(request.dataBytes()).putInt(0);
+    }
+    send(
+        request,
+        request.errno,
+        request.errno == 0 && request.kind == KernelRequest.Kind.READ ? request.dataBytes() : 0);
+    return true;
+  }
+
+  @Override
+  public boolean isReplyStarted(KernelRequest request) {
+    return false;
+  }
+
+  private void send(KernelRequest request, int errno, int dataBytes) {
+    long unique = memory.getLong(log.messageStart(request) + UNIQUE);
+    reply.putInt(0, reply.position() + dataBytes).putInt(4, -errno).putLong(UNIQUE, unique);
+    vector.set(replyAddress, reply.position(), log.address(log.dataStart(request)), dataBytes);
+    int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    checkState(
+        result >= 0 || result == -SystemCall.ENOENT || result == -SystemCall.ENODEV,
+        "a FUSE reply failed with errno %s",
+        -result);
+  }
+
+  private void putInit(int readAhead, int offered) {
+    int wanted = ASYNC_READ | BIG_WRITES | ASYNC_DIRECT_IO | MAX_PAGES;
+    reply.putInt(MAJOR).putInt(MINOR).putInt(readAhead).putInt(offered & wanted);
+    reply.putShort(MAX_IN_FLIGHT).putShort(MAX_IN_FLIGHT).putInt(MAX_BYTES);
+    reply.putInt(1); // Timestamps have a granularity of one nanosecond.
+    reply.putShort((short) (MAX_BYTES / RequestLog.PAGE_BYTES));
+    padTo(64);
+  }
+
+  /** The attributes are not cached, so that the file can grow. Direct I/O does not query them. */
+  private void putAttributes() {
+    padTo(16);
+    reply.putLong(ROOT).putLong(log.deviceBytes()).putLong(log.deviceBytes() / 512);
+    padTo(76);
+    reply.putInt(REGULAR_FILE).putInt(1);
+    padTo(96);
+    reply.putInt(RequestLog.PAGE_BYTES);
+    padTo(104);
+  }
+
+  /** A loop device uses this block size as its discard granularity. */
+  private void putStatistics() {
+    padTo(40);
+    reply.putInt(geometry.sectorBytes()).putInt(255).putInt(geometry.sectorBytes());
+    padTo(80);
+  }
+
+  private void padTo(int bodyBytes) {
+    while (reply.position() < REPLY_HEADER_BYTES + bodyBytes) {
+      reply.put((byte) 0);
+    }
+  }
+}

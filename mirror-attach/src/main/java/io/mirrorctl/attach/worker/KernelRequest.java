@@ -1,0 +1,105 @@
+package io.mirrorctl.attach.worker;
+
+import java.util.ArrayList;
+import java.util.List;
+
+/** A request of the kernel, which occupies one slot of the {@link RequestLog}. */
+final class KernelRequest {
+  /** The operation. Its ordinal is stored in the log. */
+  enum Kind {
+    READ,
+    WRITE,
+    FLUSH,
+    ZERO,
+    DISCARD
+  }
+
+  /** What a new worker must do with a slot. Its ordinal is stored in the log. */
+  enum State {
+    /** The slot is unused. */
+    FREE,
+    /** The slot holds a message, part of one, or nothing yet. */
+    RECEIVING,
+    /** The request must be executed and answered. */
+    PENDING,
+    /** The write has succeeded but is not durable, and its reply may not have been sent. */
+    ACKNOWLEDGING,
+    /** The write has been answered but is not durable. */
+    ACKNOWLEDGED,
+    /** The request is finished, but its reply may not have been sent. */
+    REPLYING
+  }
+
+  /** The progress on the current connection. */
+  enum Progress {
+    QUEUED,
+    IN_FLIGHT,
+    APPLIED,
+    /** The array rejects the replay of this acknowledged write. Each flush retries it. */
+    REFUSED
+  }
+
+  static final long NEVER = Long.MAX_VALUE;
+
+  // These fields are stored in the log.
+  final int slot;
+  State state = State.FREE;
+  Kind kind = Kind.READ;
+  long sequence;
+  long offset;
+  long length;
+  int page;
+  int errno;
+
+  // The remaining fields are lost with the worker.
+  Progress progress = Progress.QUEUED;
+  long completedBytes;
+  long sentMillis;
+
+  /** The changes that overlap this one and wait for it. */
+  final List<KernelRequest> waiters = new ArrayList<>();
+
+  /** Whether the array may have lacked this write after it was acknowledged. */
+  boolean replayed;
+
+  long firstRefusalMillis = NEVER;
+
+  /** The number of connections that were lost after this request had been in flight for long. */
+  int stalls;
+
+  long stalledMillis;
+
+  /** The value of {@link UnflushedChanges#generation} when this read started. */
+  long generation;
+
+  /** Whether this read has failed once and now skips all ranges that the log can supply. */
+  boolean gapsOnly;
+
+  KernelRequest(int slot) {
+    this.slot = slot;
+  }
+
+  long end() {
+    return offset + length;
+  }
+
+  boolean isChange() {
+    return kind != Kind.READ && kind != Kind.FLUSH;
+  }
+
+  boolean isAcknowledged() {
+    return state == State.ACKNOWLEDGING || state == State.ACKNOWLEDGED;
+  }
+
+  int dataBytes() {
+    return kind == Kind.READ || kind == Kind.WRITE ? (int) length : 0;
+  }
+
+  int pages() {
+    return Math.ceilDiv(dataBytes(), RequestLog.PAGE_BYTES);
+  }
+
+  boolean overlaps(KernelRequest other) {
+    return offset < other.end() && other.offset < end();
+  }
+}

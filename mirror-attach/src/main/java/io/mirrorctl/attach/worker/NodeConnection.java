@@ -1,0 +1,47 @@
+package io.mirrorctl.attach.worker;
+
+import io.mirrorctl.nbd.client.NbdPipeline;
+import java.nio.ByteBuffer;
+
+/** The operations that the {@link DataPath} starts on a node. They complete later, in any order. */
+interface NodeConnection {
+  int maxRequestBytes();
+
+  void read(long offset, ByteBuffer into, NbdPipeline.Completion completion);
+
+  void write(long offset, ByteBuffer from, NbdPipeline.Completion completion);
+
+  void writeZeroes(
+      long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion);
+
+  void flush(NbdPipeline.Completion completion);
+
+  /** A connection over NBD. */
+  record OverNbd(NbdPipeline pipeline) implements NodeConnection {
+    @Override
+    public int maxRequestBytes() {
+      return pipeline.blockSizes().maximum();
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into, NbdPipeline.Completion completion) {
+      pipeline.read(offset, into, completion);
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, NbdPipeline.Completion completion) {
+      pipeline.write(offset, from, completion);
+    }
+
+    @Override
+    public void writeZeroes(
+        long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion) {
+      pipeline.writeZeroes(offset, length, keepAllocated, completion);
+    }
+
+    @Override
+    public void flush(NbdPipeline.Completion completion) {
+      pipeline.flush(completion);
+    }
+  }
+}

@@ -1,0 +1,152 @@
+package io.mirrorctl.attach.worker;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.ExportProbe;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.client.NbdPipeline;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/**
+ * Finds a node that admits this client and can reach the array's disks.
+ *
+ * <p>Threading: one search at a time.
+ */
+public final class NodeSearch {
+  private static final Duration MAX_DELAY = Duration.ofMillis(500);
+
+  /** The backoff continues across connections that are lost sooner than this. */
+  private static final long STABLE_MILLIS = 5_000;
+
+  /** A connection and the index of its node. */
+  public record Found<T>(int node, T connection) {}
+
+  private final WorkerConfig config;
+  private final NbdClientConfig client;
+  private final Env env;
+  private final SameArray array = new SameArray();
+  private final RetryDelays backoff = new RetryDelays(MAX_DELAY);
+  private long foundMillis;
+
+  NodeSearch(WorkerConfig config, Env env) throws IOException {
+    this.config = config;
+    this.client = clientConfig(config.tls());
+    this.env = env;
+    array.check(config.description());
+  }
+
+  private static NbdClientConfig clientConfig(NbdClientTls tls) {
+    return NbdClientConfig.DEFAULT.withTls(tls).withRetryLimit(Duration.ZERO);
+  }
+
+  /**
+   * Attaches an array for a new client, trying each node once.
+   *
+   * @throws IOException with the first node's error, if no node admits the client
+   */
+  public static Found<NbdDevice> attach(
+      List<NbdUri> nodes, NbdClientTls tls, AttachLock.Client self, Env env)
+      throws IOException, InterruptedException {
+    NbdClientConfig client = clientConfig(tls);
+    var probes =
+        new NodeProbes(
+            nodes.size(), 0, node -> ExportProbe.sizeBytes(nodes.get(node), client, env), env);
+    Map<Integer, IOException> errors = new HashMap<>();
+    while (errors.size() < nodes.size()) {
+      NodeProbes.Result probe = probes.next();
+      if (errors.containsKey(probe.node())) {
+        env.sleep(MAX_DELAY);
+        continue;
+      }
+      try {
+        if (probe.timedOut()) {
+          probe.check();
+        } // After other failures, the attempt gives a more precise error.
+        return new Found<>(
+            probe.node(), NbdDevice.attach(nodes.get(probe.node()), client, self, false, env));
+      } catch (IOException e) {
+        errors.put(probe.node(), e);
+      }
+    }
+    IOException first = errors.remove(0);
+    errors.values().forEach(first::addSuppressed);
+    throw first;
+  }
+
+  /**
+   * Searches until a node admits the returning client.
+   *
+   * @param first the index of the preferred node
+   * @param deviceBytes the size that the array must have at least
+   * @param obstacles receives the reason for each failed attempt
+   * @throws IOException if the client is refused permanently
+   */
+  Found<NbdPipeline> reattach(int first, long deviceBytes, Consumer<String> obstacles)
+      throws IOException, InterruptedException {
+    if (env.millis() - foundMillis >= STABLE_MILLIS) {
+      backoff.reset();
+    }
+    var probes = new NodeProbes(config.nodes().size(), first, this::sizeAt, env);
+    while (true) {
+      env.sleep(backoff.next());
+      NodeProbes.Result probe = probes.next();
+      try {
+        probe.check();
+        NbdPipeline pipeline = connect(probe.node(), deviceBytes);
+        foundMillis = env.millis();
+        return new Found<>(probe.node(), pipeline);
+      } catch (IOException e) {
+        String reason = String.valueOf(e.getMessage());
+        if (reason.contains(AttachLock.FOR_GOOD)) {
+          throw e;
+        }
+        obstacles.accept(reason);
+      }
+    }
+  }
+
+  /** Queries the array's size on a node. Any thread may call this. */
+  long sizeAt(int node) throws IOException {
+    return ExportProbe.sizeBytes(config.nodes().get(node), client, env);
+  }
+
+  private NbdPipeline connect(int node, long deviceBytes) throws IOException {
+    NbdPipeline pipeline =
+        NbdPipeline.reattach(config.nodes().get(node), client, config.client(), env);
+    try {
+      array.check(pipeline.description());
+    } catch (DeviceException e) {
+      pipeline.detach(); // Otherwise, the other array would stay reserved for this host.
+      throw e;
+    }
+    try {
+      if (pipeline.sizeBytes() < deviceBytes) {
+        throw new IOException(
+            "the array has %d bytes now, and had %d; detach it and attach it again"
+                .formatted(pipeline.sizeBytes(), deviceBytes));
+      }
+      // A node without disks ends the connection here. The sector varies, because one may be slow.
+      int sector = pipeline.blockSizes().minimum();
+      pipeline.read(
+          env.random().nextLong(deviceBytes / sector) * sector,
+          ByteBuffer.allocate(sector),
+          _ -> {});
+      pipeline.drain(Timeouts.NODE_REQUEST);
+      return pipeline;
+    } catch (IOException e) {
+      pipeline.close();
+      throw e;
+    }
+  }
+}

@@ -1,0 +1,268 @@
+package io.mirrorctl.attach.worker;
+
+import java.io.IOException;
+import java.lang.foreign.MemorySegment;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.channels.FileChannel;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.Comparator;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The shared memory that holds every unanswered request and every unflushed write of a device.
+ *
+ * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies a
+ * request directly into it, so no request is ever known only to the worker. Each transition takes
+ * effect with a single store of the slot's state, which follows the stores that it depends on.
+ *
+ * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device
+ * therefore keeps working even if the rest is full of writes that the array refuses.
+ *
+ * <p>Threading: one thread of one process at a time.
+ */
+@SuppressWarnings("EnumOrdinal") // RequestLogTest pins the stored values.
+public final class RequestLog {
+  static final int PAGE_BYTES = 4096;
+
+  /** The number of pages, and of slots, that may hold acknowledged writes. */
+  static final int CAPACITY = 8192;
+
+  private static final int TOTAL = CAPACITY + 1024;
+  private static final int SLOT_BYTES = 160;
+  private static final int DATA_START = PAGE_BYTES + TOTAL * SLOT_BYTES;
+  static final int BYTES = DATA_START + TOTAL * PAGE_BYTES;
+
+  /** The first eight bytes: "mctllog1" in little-endian order. */
+  private static final long LAYOUT = 0x31676f6c6c74636dL;
+
+  // Offsets in the header.
+  private static final int DEVICE_BYTES = 8;
+  private static final int REVOKED = 16;
+
+  // Offsets in a slot.
+  private static final int STATE = 0;
+  private static final int KIND = 4;
+  private static final int PAGE = 8;
+  private static final int ERRNO = 12;
+  private static final int SEQUENCE = 16;
+  private static final int OFFSET = 24;
+  private static final int LENGTH = 32;
+  private static final int MESSAGE = 40;
+
+  private final ByteBuffer memory;
+  private final long address;
+  private final Runnable afterTransition;
+  private final BitSet usedSlots = new BitSet(TOTAL);
+  private final BitSet usedPages = new BitSet(TOTAL);
+  private long lastSequence;
+
+  /**
+   * Uses memory that already has a header.
+   *
+   * @param afterTransition lets a simulation kill the worker after any change of a slot's state
+   */
+  RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
+    this.memory = memory.order(ByteOrder.nativeOrder());
+    this.address = SystemCall.address(memory);
+    this.afterTransition = afterTransition;
+    if (memory.capacity() != BYTES || memory.getLong(0) != LAYOUT) {
+      throw new IOException(
+          "the request log has an unknown layout; install the version that attached the array");
+    }
+  }
+
+  /** Creates an empty log, which exists as long as the returned file is open. */
+  public static KernelFile create(long deviceBytes) throws IOException {
+    KernelFile log = KernelFile.inMemory("mirrorctl-requests");
+    try (FileChannel file = FileChannel.open(log.path(), StandardOpenOption.WRITE)) {
+      file.write(header(deviceBytes));
+      file.write(ByteBuffer.allocate(1), BYTES - 1);
+      return log;
+    } catch (IOException e) {
+      log.close();
+      throw e;
+    }
+  }
+
+  static ByteBuffer header(long deviceBytes) {
+    return SystemCall.struct(PAGE_BYTES).putLong(0, LAYOUT).putLong(DEVICE_BYTES, deviceBytes);
+  }
+
+  /** Maps a log without changing it. Another worker may still be using it. */
+  static RequestLog open(Path path) throws IOException {
+    try (var file = FileChannel.open(path, StandardOpenOption.READ, StandardOpenOption.WRITE)) {
+      var log = new RequestLog(file.map(FileChannel.MapMode.READ_WRITE, 0, file.size()), () -> {});
+      log.populate();
+      return log;
+    } catch (NoSuchFileException e) {
+      throw new IOException("the request log %s is missing".formatted(path), e);
+    }
+  }
+
+  /** The kernel fails a request if SIGKILL interrupts a page fault while it copies that request. */
+  private void populate() {
+    if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
+      System.getLogger(RequestLog.class.getName())
+          .log(
+              System.Logger.Level.WARNING,
+              "cannot lock the request log in memory, so killing the worker may cause an I/O error if this host swaps; grant CAP_IPC_LOCK");
+    }
+    VarHandle ints = MethodHandles.byteBufferViewVarHandle(int[].class, ByteOrder.nativeOrder());
+    for (int at = 0; at < BYTES; at += PAGE_BYTES) {
+      boolean _ = ints.compareAndSet(memory, at, 0, 0);
+    }
+  }
+
+  /** Takes over the log and returns the requests that it holds, oldest first. */
+  List<KernelRequest> recover() {
+    List<KernelRequest> found = new ArrayList<>();
+    for (int slot = 0; slot < TOTAL; slot++) {
+      if (memory.getInt(start(slot) + STATE) != KernelRequest.State.FREE.ordinal()) {
+        KernelRequest request = load(slot);
+        usedSlots.set(slot);
+        if (request.state != KernelRequest.State.RECEIVING) {
+          usedPages.set(request.page, request.page + request.pages());
+          lastSequence = Math.max(lastSequence, request.sequence);
+        }
+        found.add(request);
+      }
+    }
+    found.sort(Comparator.comparingLong(request -> request.sequence));
+    return found;
+  }
+
+  private KernelRequest load(int slot) {
+    int at = start(slot);
+    var request = new KernelRequest(slot);
+    request.state = KernelRequest.State.values()[memory.getInt(at + STATE)];
+    request.kind = KernelRequest.Kind.values()[memory.getInt(at + KIND)];
+    request.page = memory.getInt(at + PAGE);
+    request.errno = memory.getInt(at + ERRNO);
+    request.sequence = memory.getLong(at + SEQUENCE);
+    request.offset = memory.getLong(at + OFFSET);
+    request.length = memory.getLong(at + LENGTH);
+    return request;
+  }
+
+  /** Returns a zeroed slot for the next message, or null if none is free. */
+  @Nullable KernelRequest allocate() {
+    int slot = usedSlots.nextClearBit(0);
+    if (slot == TOTAL) {
+      return null;
+    }
+    usedSlots.set(slot);
+    for (int at = 0; at < SLOT_BYTES; at += Long.BYTES) {
+      memory.putLong(start(slot) + at, 0);
+    }
+    var request = new KernelRequest(slot);
+    transition(request, KernelRequest.State.RECEIVING);
+    return request;
+  }
+
+  /** Finds free pages for the one request that is being received. Returns false if it cannot. */
+  boolean place(KernelRequest request, int bytes) {
+    int pages = Math.ceilDiv(bytes, PAGE_BYTES);
+    int first = usedPages.nextClearBit(0);
+    while (first + pages <= TOTAL) {
+      int obstacle = usedPages.previousSetBit(first + pages - 1);
+      if (obstacle < first) {
+        request.page = first;
+        memory.putInt(start(request.slot) + PAGE, first);
+        return true;
+      }
+      first = usedPages.nextClearBit(obstacle);
+    }
+    return false;
+  }
+
+  /** Gives a completely received request its sequence number and its pages. */
+  void commit(KernelRequest request) {
+    int at = start(request.slot);
+    request.sequence = ++lastSequence;
+    memory.putInt(at + KIND, request.kind.ordinal()).putLong(at + SEQUENCE, request.sequence);
+    memory.putLong(at + OFFSET, request.offset).putLong(at + LENGTH, request.length);
+    usedPages.set(request.page, request.page + request.pages());
+    transition(request, KernelRequest.State.PENDING);
+  }
+
+  void transition(KernelRequest request, KernelRequest.State state) {
+    int at = start(request.slot);
+    memory.putInt(at + ERRNO, request.errno);
+    VarHandle.releaseFence();
+    memory.putInt(at + STATE, state.ordinal());
+    VarHandle.releaseFence();
+    request.state = state;
+    if (state == KernelRequest.State.FREE) {
+      usedSlots.clear(request.slot);
+      usedPages.clear(request.page, request.page + request.pages());
+    }
+    afterTransition.run();
+  }
+
+  boolean isInReserve(KernelRequest request) {
+    return request.slot >= CAPACITY || request.page + request.pages() > CAPACITY;
+  }
+
+  /** Returns the part of a request's data that belongs to a range of the device. */
+  ByteBuffer data(KernelRequest request, long offset, int length) {
+    return memory.slice(dataStart(request) + (int) (offset - request.offset), length);
+  }
+
+  /** Copies the effect of a change into the overlapping part of another request's data. */
+  void copyOverlap(KernelRequest change, KernelRequest target) {
+    long from = Math.max(change.offset, target.offset);
+    int length = (int) (Math.min(change.end(), target.end()) - from);
+    if (change.kind == KernelRequest.Kind.WRITE) {
+      data(target, from, length).put(data(change, from, length));
+    } else {
+      MemorySegment.ofBuffer(data(target, from, length)).fill((byte) 0);
+    }
+  }
+
+  ByteBuffer memory() {
+    return memory;
+  }
+
+  long address(int index) {
+    return address + index;
+  }
+
+  /** Returns the index of the 120 bytes of a slot that belong to the {@link KernelChannel}. */
+  int messageStart(KernelRequest request) {
+    return start(request.slot) + MESSAGE;
+  }
+
+  int dataStart(KernelRequest request) {
+    return DATA_START + request.page * PAGE_BYTES;
+  }
+
+  private static int start(int slot) {
+    return PAGE_BYTES + slot * SLOT_BYTES;
+  }
+
+  /** Returns the largest size that the array has had. */
+  long deviceBytes() {
+    return memory.getLong(DEVICE_BYTES);
+  }
+
+  void growTo(long bytes) {
+    memory.putLong(DEVICE_BYTES, Math.max(bytes, deviceBytes()));
+  }
+
+  /** Returns whether a node has refused this client permanently. Nodes may forget that later. */
+  boolean isRevoked() {
+    return memory.getInt(REVOKED) != 0;
+  }
+
+  void revoke() {
+    memory.putInt(REVOKED, 1);
+  }
+}

@@ -1,0 +1,100 @@
+package io.mirrorctl.attach.worker;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import java.io.IOException;
+import java.lang.foreign.Arena;
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.Linker;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
+import java.lang.invoke.MethodHandle;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.Locale;
+
+/** The C functions that an attachment needs and the JDK does not offer. Requires 64-bit Linux. */
+@SuppressWarnings({"restricted", "ImmutableEnumChecker"})
+enum SystemCall {
+  CLOSE,
+  DUP2,
+  EVENTFD,
+  MEMFD_CREATE,
+  MLOCK,
+  MOUNT,
+  OPEN,
+  POLL,
+  READ,
+  READV,
+  RECVMMSG,
+  SENDMMSG,
+  SETSOCKOPT,
+  SIGNAL,
+  SOCKET,
+  SOCKETPAIR,
+  WRITE,
+  WRITEV;
+
+  static final int ENOENT = 2;
+  static final int EINTR = 4;
+  static final int EIO = 5;
+  static final int EAGAIN = 11;
+  static final int ENODEV = 19;
+  static final int EPIPE = 32;
+  static final int ENOSYS = 38;
+  static final int EOPNOTSUPP = 95;
+  static final int ECONNRESET = 104;
+
+  private static final ValueLayout WORD = ValueLayout.JAVA_LONG;
+
+  /** All arguments are passed in registers, so one signature serves every function. */
+  private static final MethodHandle CALL =
+      Linker.nativeLinker()
+          .downcallHandle(
+              FunctionDescriptor.of(ValueLayout.JAVA_INT, WORD, WORD, WORD, WORD, WORD),
+              Linker.Option.captureCallState("errno"));
+
+  private static final ThreadLocal<MemorySegment> ERRNO =
+      ThreadLocal.withInitial(() -> Arena.ofAuto().allocate(Linker.Option.captureStateLayout()));
+
+  private final MemorySegment function =
+      Linker.nativeLinker().defaultLookup().findOrThrow(name().toLowerCase(Locale.ROOT));
+
+  /** Calls a function with up to three arguments, and returns its result or the negated errno. */
+  int call(long a, long b, long c) {
+    return call(a, b, c, 0, 0);
+  }
+
+  /** Calls a function with up to five arguments, and returns its result or the negated errno. */
+  int call(long a, long b, long c, long d, long e) {
+    MemorySegment errno = ERRNO.get();
+    try {
+      int result;
+      do {
+        result = (int) CALL.invokeExact(function, errno, a, b, c, d, e);
+        if (result == -1) {
+          result = -errno.get(ValueLayout.JAVA_INT, 0);
+        }
+      } while (result == -EINTR && this != CLOSE);
+      return result;
+    } catch (Throwable t) {
+      throw new AssertionError("calling " + this, t);
+    }
+  }
+
+  @CanIgnoreReturnValue
+  static int check(String action, int result) throws IOException {
+    if (result < 0) {
+      throw new IOException("%s failed with errno %d".formatted(action, -result));
+    }
+    return result;
+  }
+
+  /** Allocates a zeroed C structure. */
+  static ByteBuffer struct(int bytes) {
+    return ByteBuffer.allocateDirect(bytes).order(ByteOrder.nativeOrder());
+  }
+
+  static long address(ByteBuffer direct) {
+    return MemorySegment.ofBuffer(direct).address();
+  }
+}

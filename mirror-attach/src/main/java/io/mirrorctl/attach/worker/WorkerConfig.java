@@ -1,0 +1,79 @@
+package io.mirrorctl.attach.worker;
+
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import java.io.IOException;
+import java.io.StringReader;
+import java.io.StringWriter;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.UUID;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import java.util.stream.Collectors;
+
+/**
+ * The settings that all workers of one attachment share.
+ *
+ * @param description the array's export description, which contains its UUID
+ * @param fuse whether the kernel speaks FUSE rather than NBD
+ * @param log the path of the {@link RequestLog}
+ */
+public record WorkerConfig(
+    List<NbdUri> nodes,
+    NbdClientTls tls,
+    AttachLock.Client client,
+    String description,
+    Geometry geometry,
+    boolean fuse,
+    Path log) {
+
+  /** Returns the settings in the format of {@link Properties}. */
+  public String encode() throws IOException {
+    var values = new Properties();
+    values.setProperty(
+        "nodes", nodes.stream().map(NbdUri::toString).collect(Collectors.joining("\n")));
+    tls.authorities().ifPresent(file -> values.setProperty("tls-ca", file.toString()));
+    tls.certificate().ifPresent(file -> values.setProperty("tls-cert", file.toString()));
+    tls.key().ifPresent(file -> values.setProperty("tls-key", file.toString()));
+    values.setProperty("tls-verify-hostname", Boolean.toString(tls.verifyHostname()));
+    values.setProperty("client", client.id().toString());
+    values.setProperty("host", client.name());
+    values.setProperty("description", description);
+    values.setProperty("bytes", Long.toString(geometry.bytes()));
+    values.setProperty("sector-bytes", Integer.toString(geometry.sectorBytes()));
+    values.setProperty("discards", Boolean.toString(geometry.discards()));
+    values.setProperty("fuse", Boolean.toString(fuse));
+    values.setProperty("log", log.toString());
+    var text = new StringWriter();
+    values.store(text, null);
+    return text.toString();
+  }
+
+  static WorkerConfig decode(String text) throws IOException {
+    var values = new Properties();
+    values.load(new StringReader(text));
+    Function<String, Optional<Path>> file =
+        key -> Optional.ofNullable(values.getProperty(key)).map(Path::of);
+    Predicate<String> flag = key -> Boolean.parseBoolean(values.getProperty(key));
+    return new WorkerConfig(
+        values.getProperty("nodes").lines().map(NbdUri::parse).toList(),
+        new NbdClientTls(
+            file.apply("tls-ca"),
+            file.apply("tls-cert"),
+            file.apply("tls-key"),
+            flag.test("tls-verify-hostname")),
+        new AttachLock.Client(
+            UUID.fromString(values.getProperty("client")), values.getProperty("host")),
+        values.getProperty("description"),
+        new Geometry(
+            Long.parseLong(values.getProperty("bytes")),
+            Integer.parseInt(values.getProperty("sector-bytes")),
+            flag.test("discards")),
+        flag.test("fuse"),
+        Path.of(values.getProperty("log")));
+  }
+}

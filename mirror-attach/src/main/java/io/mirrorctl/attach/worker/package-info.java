@@ -1,0 +1,18 @@
+/**
+ * The worker process, which forwards the requests of an attached device to a node.
+ *
+ * <p>The worker may be killed at any instruction. Its supervisor keeps the kernel's descriptor and
+ * the {@code RequestLog} open, and the next worker continues from that log.
+ *
+ * <ul>
+ *   <li>{@code Worker} is the process, and {@code EventLoop} is its I/O thread.
+ *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel.
+ *   <li>{@code DataPath} decides what is sent and retried, using {@code UnflushedChanges}, {@code
+ *       Flushes} and {@code Replies}.
+ *   <li>{@code NodeSearch} finds the next node.
+ * </ul>
+ *
+ * <p>Not API: may change in any release. However, a new worker must accept the {@code RequestLog},
+ * {@code WorkerConfig} and {@code ControlChannel} of every earlier supervisor.
+ */
+package io.mirrorctl.attach.worker;

@@ -1,0 +1,58 @@
+package io.mirrorctl.attach;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.time.Instant;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Test;
+
+class AttachedArrayTest {
+  private long seconds;
+
+  private void detachWhileNodesAreAwayFor(long away) throws Exception {
+    Env real = Env.system();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return TimeUnit.SECONDS.toNanos(seconds);
+          }
+        };
+    AttachedArray.awaitNode(
+        "vol",
+        () -> {
+          seconds += 6;
+          return seconds < away
+              ? Optional.of(
+                  new AttachmentStatus(
+                      "vol",
+                      AttachmentStatus.State.WAITING_FOR_NODE,
+                      Instant.EPOCH,
+                      "n1 has no array vol"))
+              : Optional.empty();
+        },
+        new Env(ticker, real.wallClock(), real.random(), real.io(), real.timer()));
+  }
+
+  @Test
+  void aFailoverIsWaitedFor() throws Exception {
+    detachWhileNodesAreAwayFor(12);
+
+    assertThat(seconds).isEqualTo(12);
+  }
+
+  @Test
+  void withoutANodeDetachNamesTheWayBackBeforeForce() {
+    assertThatThrownBy(() -> detachWhileNodesAreAwayFor(3600))
+        .isInstanceOfSatisfying(
+            CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))
+        .message()
+        .containsSubsequence("n1 has no array vol", "mirrorctl assemble vol DISK", "--force");
+  }
+}

@@ -1,0 +1,45 @@
+package io.mirrorctl.attach;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class FileUsersTest {
+  @TempDir Path directory;
+
+  /** Returns when it has the file open. */
+  private static ProcessHandle reader(Path file) throws IOException {
+    Process reader = new ProcessBuilder("sleep", "1000").redirectInput(file.toFile()).start();
+    Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .until(() -> FileUsers.all(List.of(file)).contains(reader.toHandle()));
+    return reader.toHandle();
+  }
+
+  @Test
+  void whoComesLaterIsNotWaitedFor() throws IOException {
+    List<Path> file = List.of(Files.createFile(directory.resolve("file")).toRealPath());
+    ProcessHandle first = reader(file.getFirst());
+    List<ProcessHandle> users = FileUsers.all(file);
+    ProcessHandle next = reader(file.getFirst());
+    try {
+      assertThat(users).containsExactly(first);
+      first.destroy();
+
+      FileUsers.awaitClosed("vol", file, users, Env.system());
+
+      assertThat(FileUsers.first(file)).hasValue("process %d (sleep)".formatted(next.pid()));
+    } finally {
+      first.destroy();
+      next.destroy();
+    }
+  }
+}

@@ -1,0 +1,60 @@
+package io.mirrorctl.attach;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.block.HostNeeds;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** What this host has mounted. */
+class MountPointTest {
+  @TempDir Path directory;
+
+  @BeforeEach
+  void needRoot() {
+    HostNeeds.requireRoot();
+  }
+
+  @Test
+  void namesNeedNotBeText() throws IOException {
+    HostProgram.run(
+        "sh",
+        "-c",
+        "cd \"$0\"; name=$(printf 'a b\\\\040\\377'); mkdir \"$name\"; mount -t tmpfs none \"$name\"",
+        directory.toString());
+    Path mounted;
+    try (var names = Files.list(directory)) {
+      mounted = names.findFirst().orElseThrow();
+    }
+    try {
+      assertThat(MountPoint.exists(mounted)).isTrue();
+      assertThat(MountPoint.exists(directory)).isFalse();
+    } finally {
+      HostProgram.run("sh", "-c", "umount \"$0\"/*", directory.toString());
+    }
+  }
+
+  /** As btrfs does; a file system without a disk shows the same. */
+  @Test
+  void fileSystemsWithNumbersOfTheirOwnAreThoseOfTheirDisk() throws IOException {
+    Path image = Files.write(directory.resolve("image"), new byte[1 << 20]);
+    Path mounted = Files.createDirectory(directory.resolve("mnt"));
+    String disk = HostProgram.run("losetup", "--find", "--show", image.toString());
+    try {
+      HostProgram.run("mount", "-t", "tmpfs", disk, mounted.toString());
+      try {
+        assertThat(MountPoint.of(Path.of(disk)))
+            .extracting(MountPoint::path)
+            .containsExactly(mounted);
+      } finally {
+        HostProgram.run("umount", mounted.toString());
+      }
+    } finally {
+      HostProgram.run("losetup", "--detach", disk);
+    }
+  }
+}

@@ -1,0 +1,160 @@
+package io.mirrorctl.attach.worker;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.LockSupport;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Only child processes access the file, as {@link FuseChannel} requires. */
+@Timeout(GiveUp.SECONDS)
+class FuseChannelTest {
+  private static final int BYTES = 3 << 20;
+
+  @TempDir Path directory;
+  private final ForgetfulNodes nodes = new ForgetfulNodes(BYTES);
+  private Path file;
+  private SimulatedWorker worker;
+  private CompletableFuture<Boolean> served;
+
+  @BeforeEach
+  void mountFile() throws IOException {
+    HostNeeds.requireRoot();
+    file = Files.createFile(directory.resolve("file"));
+    mount(true);
+  }
+
+  /** The worker is killed repeatedly during every test. */
+  private void mount(boolean discards) throws IOException {
+    KernelFile kernel = FuseChannel.mount(file);
+    worker =
+        new SimulatedWorker(
+            nodes, log -> new FuseChannel(kernel, log, new Geometry(BYTES, 512, discards)), 1);
+    worker.killOneIn = 12;
+    served =
+        Await.start(
+            Env.system().io(),
+            () -> {
+              try (kernel) {
+                while (worker.path.intake() != KernelChannel.Received.CLOSED) {
+                  worker.step();
+                  LockSupport.parkNanos(200_000);
+                }
+                return true;
+              }
+            });
+  }
+
+  @AfterEach
+  void unmount() throws IOException {
+    if (served != null) {
+      run("umount", file.toString());
+      served.join();
+    }
+  }
+
+  @CanIgnoreReturnValue
+  private static String run(String... command) throws IOException {
+    Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+    String output = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
+    if (process.onExit().join().exitValue() != 0) {
+      throw new IOException(output);
+    }
+    return output;
+  }
+
+  private void copy(Path from, Path to, String... more) throws IOException {
+    var command = new ArrayList<>(List.of("dd", "if=" + from, "of=" + to, "bs=1M"));
+    command.addAll(List.of(more));
+    String _ = run(command.toArray(String[]::new));
+  }
+
+  @Test
+  void whatIsWrittenIsOnTheDeviceAndIsRead() throws IOException {
+    byte[] content = new byte[BYTES];
+    new Random(1).nextBytes(content);
+    Path source = Files.write(directory.resolve("source"), content);
+
+    copy(source, file, "conv=notrunc,fsync");
+    assertThat(nodes.durable()).isEqualTo(content);
+
+    Path copy = directory.resolve("copy");
+    copy(file, copy);
+    assertThat(copy).hasBinaryContent(content);
+  }
+
+  @Test
+  void whatIsDiscardedOrZeroedReadsAsZeroes() throws IOException {
+    byte[] content = new byte[BYTES];
+    new Random(1).nextBytes(content);
+    copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
+
+    String offset = Integer.toString(1 << 20);
+    run("fallocate", "--punch-hole", "-o", "0", "-l", "512", file.toString());
+    run("fallocate", "--zero-range", "-n", "-o", offset, "-l", "512", file.toString());
+
+    Arrays.fill(content, 0, 512, (byte) 0);
+    Arrays.fill(content, 1 << 20, (1 << 20) + 512, (byte) 0);
+    assertThat(nodes.durable()).isEqualTo(content);
+  }
+
+  @Test
+  void aRequestToReserveStorageIsRefusedAndErasesNothing() throws IOException {
+    byte[] content = new byte[BYTES];
+    new Random(1).nextBytes(content);
+    copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
+
+    assertThatThrownBy(() -> run("fallocate", "-l", "512", file.toString()))
+        .hasMessageContaining("supported");
+    assertThatThrownBy(() -> run("fallocate", "-n", "-l", "512", file.toString()))
+        .hasMessageContaining("supported");
+    assertThat(nodes.durable()).isEqualTo(content);
+
+    run("fallocate", "--punch-hole", "-l", "512", file.toString());
+    assertThat(nodes.durable()).startsWith(new byte[512]);
+  }
+
+  /** Else fstrim would write zeroes to all that is free. */
+  @Test
+  void whatDisksCannotGiveBackIsNotDiscarded() throws IOException {
+    unmount();
+    mount(false);
+    assertThatThrownBy(() -> run("fallocate", "--punch-hole", "-l", "512", file.toString()))
+        .hasMessageContaining("unsupported");
+  }
+
+  @Test
+  void anErrorIsOneForWhoeverReads() {
+    nodes.refuseBelow(1);
+    assertThatThrownBy(() -> copy(file, Path.of("/dev/null")))
+        .hasMessageContaining("Input/output error");
+  }
+
+  @Test
+  void itHasTheSizeThatTheDeviceHas() throws IOException {
+    assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);
+
+    nodes.resize(2 * BYTES);
+    worker.resized(2 * BYTES);
+
+    assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + 2 * BYTES);
+  }
+}

@@ -1,0 +1,85 @@
+package io.mirrorctl.attach.worker;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Removes each rule that lets an attached device survive the loss of its worker and its node. */
+@Tag("slow")
+class PlantedWorkerBugsTest {
+  private static final String KILLS =
+      "WorkerKillTest#everyRequestIsAnsweredOnceAndNoWriteIsLostOrReverted";
+
+  static Stream<Arguments> bugs() {
+    return Stream.of(
+        Arguments.of(
+            bug(
+                "worker-forgets: a new worker drops acknowledged writes",
+                "DataPath",
+                "case ACKNOWLEDGED -> changes.add(request);",
+                "case ACKNOWLEDGED -> {}"),
+            "DataPathTest#acknowledgedWritesSurviveTheWorkerAndTheNode",
+            "to contain exactly"),
+        Arguments.of(
+            bug(
+                "worker-retirement: the newest change is retired first",
+                "UnflushedChanges",
+                "change : covered)",
+                "change : covered.reversed())"),
+            KILLS,
+            "but was"),
+        Arguments.of(
+            bug(
+                "worker-order: overlapping changes are sent together",
+                "DataPath",
+                "!changes.takeTurn(request)",
+                "false"),
+            KILLS,
+            "but was"),
+        Arguments.of(
+            bug(
+                "worker-early-flush: a flush overtakes the replay",
+                "Flushes",
+                "changes.isReplaying()",
+                "false"),
+            "DataPathTest#aBrieflyRefusedReplayCausesNoError",
+            "to start with"),
+        Arguments.of(
+            bug(
+                "worker-refused: a refused write keeps superseded data",
+                "UnflushedChanges",
+                "log.copyOverlap(newer, older);",
+                ""),
+            "DataPathTest#aRefusedWriteNeverReplacesNewerData",
+            "to contain exactly"),
+        Arguments.of(
+            bug(
+                "worker-stale-read: a read misses a replayed write",
+                "DataPath",
+                "request.generation != changes.generation()",
+                "false"),
+            "DataPathTest#aReadThatOvertookAReplayIsRepeated",
+            "to contain exactly"),
+        Arguments.of(
+            bug(
+                "worker-partial-reply: another reply interrupts a partial one",
+                "Replies",
+                "kernel.isReplyStarted(request)",
+                "false"),
+            KILLS,
+            "the magic number"));
+  }
+
+  private static PlantedBug bug(String name, String file, String right, String wrong) {
+    return PlantedBug.of(name, "attach/worker/" + file, right, wrong);
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void isFound(PlantedBug bug, String test, String symptom) throws Exception {
+    bug.assertFoundBy("attach.worker." + test, symptom);
+  }
+}

@@ -1,0 +1,158 @@
+package io.mirrorctl.attach.worker;
+
+import static com.google.common.base.Preconditions.checkState;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.nbd.Nbd;
+import java.nio.ByteBuffer;
+import java.util.ArrayDeque;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Random;
+import java.util.function.IntSupplier;
+
+/** Plays the kernel's NBD client on a real socket. Offsets and lengths are in blocks. */
+final class SimulatedDevice implements AutoCloseable {
+  private static final int BLOCK = ForgetfulNodes.BLOCK;
+  private static final int AF_UNIX = 1;
+  private static final int NONBLOCKING_STREAM = 0x80801;
+  private static final int SOL_SOCKET = 1;
+  private static final int SO_SNDBUF = 7;
+
+  /** A request and its result. */
+  static final class Call {
+    ByteBuffer data;
+    boolean done;
+    int errno;
+  }
+
+  final SimulatedWorker worker;
+  private final KernelFile client;
+  private final KernelFile server;
+  private final Queue<ByteBuffer> outgoing = new ArrayDeque<>();
+  private final Map<Long, Call> pending = new HashMap<>();
+  private final ByteBuffer header = ByteBuffer.allocateDirect(Nbd.SIMPLE_REPLY_BYTES);
+  private long cookie;
+  private IntSupplier chunk = () -> Integer.MAX_VALUE;
+
+  SimulatedDevice(ForgetfulNodes nodes, long seed) {
+    ByteBuffer pair = SystemCall.struct(8);
+    assertThat(
+            SystemCall.SOCKETPAIR.call(AF_UNIX, NONBLOCKING_STREAM, 0, SystemCall.address(pair), 0))
+        .isZero();
+    client = new KernelFile(pair.getInt(0));
+    server = new KernelFile(pair.getInt(4));
+    worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed);
+  }
+
+  /** Makes requests and replies cross the socket in pieces. */
+  void fragment(Random random) {
+    chunk = () -> 1 + random.nextInt(random.nextInt(4) == 0 ? 30 : 16_000);
+    assertThat(
+            SystemCall.SETSOCKOPT.call(
+                server.descriptor(), SOL_SOCKET, SO_SNDBUF, SystemCall.address(header), 4))
+        .isZero();
+  }
+
+  Call start(int command, int block, int blocks, int value) {
+    byte[] payload = new byte[command == Nbd.CMD_WRITE ? blocks * BLOCK : 0];
+    Arrays.fill(payload, (byte) value);
+    outgoing.add(
+        ByteBuffer.allocateDirect(Nbd.REQUEST_BYTES + payload.length)
+            .putInt(Nbd.REQUEST_MAGIC)
+            .putInt(command)
+            .putLong(++cookie)
+            .putLong((long) block * BLOCK)
+            .putInt(blocks * BLOCK)
+            .put(payload)
+            .flip());
+    var call = new Call();
+    call.data = ByteBuffer.allocateDirect(command == Nbd.CMD_READ ? blocks * BLOCK : 0);
+    pending.put(cookie, call);
+    return call;
+  }
+
+  void run(int steps) {
+    for (int i = 0; i < steps; i++) {
+      while (!outgoing.isEmpty() && transfer(SystemCall.WRITE, outgoing.peek())) {
+        outgoing.remove();
+      }
+      worker.step();
+      if (transfer(SystemCall.READ, header)) {
+        receiveReply();
+      }
+    }
+  }
+
+  private void receiveReply() {
+    assertThat(header.getInt(0))
+        .as("the magic number of a reply")
+        .isEqualTo(Nbd.SIMPLE_REPLY_MAGIC);
+    Call call = pending.get(header.getLong(8));
+    assertThat(call).as("the request for a reply").isNotNull();
+    call.errno = header.getInt(4);
+    if (call.errno != 0 || transfer(SystemCall.READ, call.data)) {
+      pending.remove(header.getLong(8));
+      call.done = true;
+      header.clear();
+    }
+  }
+
+  private boolean transfer(SystemCall function, ByteBuffer buffer) {
+    if (buffer.hasRemaining()) {
+      int bytes =
+          function.call(
+              client.descriptor(),
+              SystemCall.address(buffer),
+              Math.min(chunk.getAsInt(), buffer.remaining()));
+      buffer.position(buffer.position() + Math.max(0, bytes));
+    }
+    return !buffer.hasRemaining();
+  }
+
+  boolean succeeds(Call call) {
+    for (int i = 0; i < 200_000 && !call.done; i++) {
+      run(1);
+    }
+    assertThat(call.done).as("the request is answered").isTrue();
+    return call.errno == 0;
+  }
+
+  void write(int block, int blocks, int value) {
+    assertThat(succeeds(start(Nbd.CMD_WRITE, block, blocks, value))).isTrue();
+  }
+
+  boolean flush() {
+    return succeeds(start(Nbd.CMD_FLUSH, 0, 0, 0));
+  }
+
+  byte[] read(int block, int blocks) {
+    return result(start(Nbd.CMD_READ, block, blocks, 0));
+  }
+
+  byte[] result(Call read) {
+    assertThat(succeeds(read)).isTrue();
+    byte[] bytes = new byte[read.data.capacity()];
+    read.data.get(0, bytes);
+    return values(bytes);
+  }
+
+  /** Returns the value that fills each block. */
+  static byte[] values(byte[] bytes) {
+    byte[] values = new byte[bytes.length / BLOCK];
+    for (int at = 0; at < bytes.length; at += BLOCK) {
+      values[at / BLOCK] = bytes[at];
+      checkState(
+          Arrays.equals(bytes, at, at + BLOCK - 1, bytes, at + 1, at + BLOCK), "a block is torn");
+    }
+    return values;
+  }
+
+  @Override
+  public void close() {
+    client.close();
+    server.close();
+  }
+}

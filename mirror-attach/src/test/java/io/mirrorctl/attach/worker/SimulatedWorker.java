@@ -1,0 +1,212 @@
+package io.mirrorctl.attach.worker;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.client.NbdPipeline;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Random;
+import java.util.function.Function;
+
+/**
+ * Runs the real data path and log against {@link ForgetfulNodes} in simulated time. The node
+ * executes and answers requests in an order that a seed determines. A kill discards everything but
+ * the log's memory.
+ */
+final class SimulatedWorker {
+  private static final class Killed extends RuntimeException {
+    private static final long serialVersionUID = 1L;
+  }
+
+  private interface Operation {
+    void run() throws DeviceException;
+  }
+
+  private final ForgetfulNodes nodes;
+  private final Function<RequestLog, KernelChannel> channels;
+  private final Random random;
+  private final ByteBuffer memory = ByteBuffer.allocateDirect(RequestLog.BYTES);
+  private final List<Operation> network = new ArrayList<>();
+  private final List<Operation> heldReplies = new ArrayList<>();
+  private final Env env;
+  private long nanos;
+  private boolean connected;
+  private boolean alive;
+
+  RequestLog log;
+  DataPath path;
+  boolean reachable = true;
+  boolean holdReadReplies;
+  int maxRequestBytes = 1 << 20;
+
+  /** If positive, the inverse probability of a kill after each transition and system call. */
+  int killOneIn;
+
+  int kills;
+
+  SimulatedWorker(ForgetfulNodes nodes, Function<RequestLog, KernelChannel> channels, long seed) {
+    this.nodes = nodes;
+    this.channels = channels;
+    this.random = new Random(seed);
+    Env real = Env.system();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return nanos;
+          }
+        };
+    this.env = new Env(ticker, real.wallClock(), random, real.io(), real.timer());
+    memory.duplicate().put(RequestLog.header(nodes.durable().length));
+    start();
+  }
+
+  private void start() {
+    try {
+      log = new RequestLog(memory, this::mayBeKilled);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+    path = new DataPath(log, new MortalChannel(channels.apply(log)), 2, env);
+    alive = true;
+  }
+
+  void kill() {
+    alive = false;
+    kills++;
+    disconnect();
+  }
+
+  private void disconnect() {
+    connected = false;
+    network.clear();
+    heldReplies.clear();
+  }
+
+  private void mayBeKilled() {
+    if (killOneIn > 0 && random.nextInt(killOneIn) == 0) {
+      throw new Killed();
+    }
+  }
+
+  synchronized void resized(long bytes) {
+    path.resized(bytes);
+  }
+
+  /** Runs one turn of the event loop and one action of the node. */
+  synchronized void step() {
+    try {
+      if (!alive) {
+        start();
+      }
+      turn();
+    } catch (Killed e) {
+      kill();
+      if (random.nextBoolean()) {
+        nodes.die();
+      }
+    }
+  }
+
+  private void turn() {
+    try {
+      if (connected) {
+        nodes.checkConnected();
+      }
+      path.advance(true);
+      if (!connected && reachable) {
+        nodes.connect();
+        connected = true;
+        path.connected(new Connection());
+      }
+      if (!holdReadReplies) {
+        network.addAll(heldReplies);
+        heldReplies.clear();
+      }
+      if (network.isEmpty()) {
+        nanos += 100_000_000;
+      } else {
+        network.remove(random.nextInt(network.size())).run();
+      }
+    } catch (DeviceException e) {
+      nanos += e.failure() == IoFailure.TIMEOUT ? path.timeout().toNanos() : 0;
+      disconnect();
+      path.disconnected(e);
+    }
+  }
+
+  private final class MortalChannel implements KernelChannel {
+    private final KernelChannel real;
+
+    MortalChannel(KernelChannel real) {
+      this.real = real;
+    }
+
+    @Override
+    public Received receive(KernelRequest request) {
+      Received result = real.receive(request);
+      mayBeKilled();
+      return result;
+    }
+
+    @Override
+    public boolean reply(KernelRequest request) {
+      boolean sent = real.reply(request);
+      mayBeKilled();
+      return sent;
+    }
+
+    @Override
+    public boolean isReplyStarted(KernelRequest request) {
+      return real.isReplyStarted(request);
+    }
+  }
+
+  private final class Connection implements NodeConnection {
+    @Override
+    public int maxRequestBytes() {
+      return maxRequestBytes;
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into, NbdPipeline.Completion completion) {
+      submit(() -> nodes.read(offset, into), completion, heldReplies);
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, NbdPipeline.Completion completion) {
+      submit(() -> nodes.write(offset, from), completion, network);
+    }
+
+    @Override
+    public void writeZeroes(
+        long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion) {
+      write(offset, ByteBuffer.allocate(length), completion);
+    }
+
+    @Override
+    public void flush(NbdPipeline.Completion completion) {
+      submit(() -> nodes.flush(path.timeout()), completion, network);
+    }
+
+    private void submit(
+        Operation operation, NbdPipeline.Completion completion, List<Operation> replies) {
+      network.add(() -> {
+        try {
+          operation.run();
+          replies.add(() -> completion.completed(null));
+        } catch (DeviceException e) {
+          if (e.failure() == IoFailure.GONE || e.failure() == IoFailure.TIMEOUT) {
+            throw e;
+          }
+          replies.add(() -> completion.completed(e));
+        }
+      });
+    }
+  }
+}

@@ -1,0 +1,64 @@
+package io.mirrorctl.attach.worker;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.nbd.Nbd;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Random;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/**
+ * Kills the worker between any two steps, including during a replay, a retirement or a partial
+ * transfer. Half of the kills also lose the node and the unflushed writes on its disks.
+ */
+class WorkerKillTest {
+  private static final int BLOCKS = 48;
+
+  @ParameterizedTest
+  @ValueSource(longs = {1, 2, 3, 4})
+  void everyRequestIsAnsweredOnceAndNoWriteIsLostOrReverted(long seed) {
+    var nodes = new ForgetfulNodes(BLOCKS * ForgetfulNodes.BLOCK);
+    var random = new Random(seed);
+    byte[] expected = new byte[BLOCKS];
+    try (var device = new SimulatedDevice(nodes, seed)) {
+      device.fragment(random);
+      device.worker.killOneIn = 40;
+      device.worker.maxRequestBytes = 16 * ForgetfulNodes.BLOCK;
+      for (int round = 0; round < 150; round++) {
+        changeConcurrently(device, expected, random);
+        if (random.nextInt(4) == 0) {
+          nodes.die();
+        } else if (random.nextInt(4) == 0) {
+          nodes.loseWrites(1);
+        }
+        var whole = device.start(Nbd.CMD_READ, 0, BLOCKS, 0);
+        var part = device.start(Nbd.CMD_READ, 0, 16, 0);
+        if (random.nextInt(3) == 0) {
+          assertThat(device.flush()).isTrue();
+          assertThat(SimulatedDevice.values(nodes.durable())).isEqualTo(expected);
+        }
+        assertThat(device.result(whole)).isEqualTo(expected);
+        assertThat(device.result(part)).isEqualTo(Arrays.copyOf(expected, 16));
+      }
+      assertThat(device.worker.kills).isGreaterThan(100);
+    }
+  }
+
+  private static void changeConcurrently(SimulatedDevice device, byte[] expected, Random random) {
+    List<SimulatedDevice.Call> calls = new ArrayList<>();
+    for (int i = random.nextInt(5); i >= 0; i--) {
+      int first = random.nextInt(BLOCKS);
+      int blocks = 1 + random.nextInt(Math.min(20, BLOCKS - first));
+      int value = random.nextInt(10) == 0 ? 0 : 1 + random.nextInt(127);
+      calls.add(device.start(value == 0 ? Nbd.CMD_TRIM : Nbd.CMD_WRITE, first, blocks, value));
+      Arrays.fill(expected, first, first + blocks, (byte) value);
+      if (random.nextInt(8) == 0) {
+        calls.add(device.start(Nbd.CMD_FLUSH, 0, 0, 0));
+      }
+    }
+    calls.forEach(call -> assertThat(device.succeeds(call)).isTrue());
+  }
+}

@@ -1,0 +1,132 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>io.mirrorctl</groupId>
+    <artifactId>mirrorctl-parent</artifactId>
+    <version>0.1.0-SNAPSHOT</version>
+  </parent>
+  <artifactId>mirror-manual</artifactId>
+  <name>mirror-manual</name>
+  <description>Build tools that generate the manual pages and the reference pages</description>
+
+  <properties>
+    <maven.install.skip>true</maven.install.skip>
+    <maven.deploy.skip>true</maven.deploy.skip>
+    <test.forks>1</test.forks>
+    <!-- that of the toolchain -->
+    <manPages.java>java</manPages.java>
+  </properties>
+
+  <dependencies>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-cli</artifactId>
+    </dependency>
+    <!-- These are optional dependencies of mirror-cli. -->
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-attach</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-console</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-lab</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>tools.jackson.dataformat</groupId>
+      <artifactId>jackson-dataformat-yaml</artifactId>
+    </dependency>
+  </dependencies>
+
+  <build>
+    <plugins>
+      <plugin>
+        <groupId>org.codehaus.mojo</groupId>
+        <artifactId>exec-maven-plugin</artifactId>
+        <executions>
+          <execution>
+            <id>man-pages</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>exec</goal>
+            </goals>
+            <configuration>
+              <!-- not in Maven's own JVM, which may be too old -->
+              <executable>${manPages.java}</executable>
+              <arguments>
+                <argument>-classpath</argument>
+                <classpath />
+                <argument>io.mirrorctl.manual.ManPages</argument>
+                <argument>${project.build.directory}/man/man1</argument>
+              </arguments>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+    </plugins>
+  </build>
+
+  <profiles>
+    <profile>
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
+      <id>tests</id>
+      <activation>
+        <property>
+          <name>!maven.test.skip</name>
+        </property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>io.mirrorctl</groupId>
+          <artifactId>mirror-core</artifactId>
+          <type>test-jar</type>
+          <scope>test</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <!-- writes the pages under docs/reference that the code gives -->
+      <id>reference</id>
+      <build>
+        <plugins>
+          <plugin>
+            <groupId>org.codehaus.mojo</groupId>
+            <artifactId>exec-maven-plugin</artifactId>
+            <executions>
+              <execution>
+                <id>reference-pages</id>
+                <phase>prepare-package</phase>
+                <goals>
+                  <goal>exec</goal>
+                </goals>
+                <configuration>
+                  <executable>${manPages.java}</executable>
+                  <arguments>
+                    <argument>-classpath</argument>
+                    <classpath />
+                    <argument>io.mirrorctl.manual.ReferencePages</argument>
+                    <argument>${project.basedir}/../docs/reference</argument>
+                  </arguments>
+                </configuration>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+    <profile>
+      <!-- a Maven that runs on such a JDK compiles with it, and no toolchain is selected -->
+      <id>maven-on-our-jdk</id>
+      <activation>
+        <jdk>[25,)</jdk>
+      </activation>
+      <properties>
+        <manPages.java>${java.home}/bin/java</manPages.java>
+      </properties>
+    </profile>
+  </profiles>
+</project>

@@ -1,0 +1,201 @@
+package io.mirrorctl.manual;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.cli.command.HelpTopics;
+import io.mirrorctl.cli.command.Mirrorctl;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.function.UnaryOperator;
+import java.util.stream.Stream;
+import picocli.CommandLine;
+import picocli.CommandLine.Model.ArgSpec;
+import picocli.CommandLine.Model.CommandSpec;
+import picocli.CommandLine.Model.OptionSpec;
+import picocli.CommandLine.Model.PositionalParamSpec;
+
+/** Writes the manual pages of all commands, in the language of {@code man(7)}; run by the build. */
+public final class ManPages {
+  private static final String SECTION = "1";
+
+  private final CommandLine all = Mirrorctl.commandLine();
+
+  private ManPages() {}
+
+  /**
+   * Writes them.
+   *
+   * @param arguments the directory they go into, which is made
+   */
+  public static void main(String[] arguments) throws IOException {
+    write(Path.of(arguments[0]));
+  }
+
+  /** Writes {@code mirrorctl.1} and {@code mirrorctl-COMMAND.1} into a directory. */
+  static void write(Path directory) throws IOException {
+    Files.createDirectories(directory);
+    var pages = new ManPages();
+    Files.writeString(directory.resolve("mirrorctl." + SECTION), pages.overview());
+    for (CommandSpec command : shownBelow(pages.all)) {
+      Files.writeString(directory.resolve(name(command) + "." + SECTION), pages.page(command));
+    }
+  }
+
+  /** All commands but hidden ones, each followed by those below it. */
+  static List<CommandSpec> shownBelow(CommandLine above) {
+    return above.getSubcommands().values().stream()
+        .filter(command -> !command.getCommandSpec().usageMessage().hidden())
+        .flatMap(command ->
+            Stream.concat(Stream.of(command.getCommandSpec()), shownBelow(command).stream()))
+        .toList();
+  }
+
+  private static String name(CommandSpec command) {
+    return command.qualifiedName("-");
+  }
+
+  private String overview() throws IOException {
+    CommandSpec root = all.getCommandSpec();
+    var page = page(root, "mirrorctl");
+    page.section("COMMANDS");
+    for (CommandSpec command : shownBelow(all)) {
+      page.entry(bold(command.name()), List.of(command.usageMessage().description()[0]));
+    }
+    page.section("TOPICS");
+    page.paragraph("mirrorctl help TOPIC explains these topics:");
+    for (String topic : HelpTopics.NAMES) {
+      String about = HelpTopics.text(topic).orElseThrow().lines().findFirst().orElseThrow();
+      page.entry(bold(topic), List.of(about));
+    }
+    options(root, page);
+    page.section("ENVIRONMENT");
+    page.entry(
+        bold("MIRRORCTL_SOCKET"), List.of("The node's control socket, unless --socket is given."));
+    end(root, page, List.of());
+    return page.text();
+  }
+
+  private String page(CommandSpec command) {
+    var page = page(command, name(command));
+    parameters(command, page);
+    options(command, page);
+    end(command, page, List.of("mirrorctl"));
+    return page.text();
+  }
+
+  private static Roff page(CommandSpec command, String name) {
+    var page = new Roff(name, SECTION);
+    List<String> description = List.of(command.usageMessage().description());
+    String first = description.getFirst();
+    int end = first.indexOf(". ");
+    page.section("NAME");
+    page.paragraph(
+        name + " - " + (end < 0 ? first.replaceFirst("[.:]$", "") : first.substring(0, end)));
+    page.section("SYNOPSIS");
+    page.paragraph(synopsis(command));
+    page.section("DESCRIPTION");
+    description.forEach(page::paragraph);
+    return page;
+  }
+
+  static String synopsis(CommandSpec command) {
+    String[] custom = command.usageMessage().customSynopsis();
+    if (custom.length > 0) {
+      return Arrays.stream(custom).map(String::strip).collect(joining(", or "));
+    }
+    Stream<String> parameters =
+        command.positionalParameters().stream().map(ManPages::positionalInSynopsis);
+    Stream<String> needed =
+        command.options().stream()
+            .filter(option -> option.required() && option.group() == null) // else one of several
+            .map(option -> option.longestName() + " " + option.paramLabel());
+    String more = command.subcommands().isEmpty() ? "" : " COMMAND";
+    return Stream.of(
+            Stream.of(command.qualifiedName() + more), parameters, needed, Stream.of("[OPTIONS]"))
+        .flatMap(words -> words)
+        .collect(joining(" "));
+  }
+
+  private static String positionalInSynopsis(PositionalParamSpec parameter) {
+    String label = parameter.paramLabel() + (parameter.isMultiValue() ? "..." : "");
+    return parameter.required() ? label : "[" + label + "]";
+  }
+
+  private static void parameters(CommandSpec command, Roff page) {
+    if (command.positionalParameters().isEmpty()) {
+      return;
+    }
+    page.section("PARAMETERS");
+    for (PositionalParamSpec parameter : command.positionalParameters()) {
+      page.entry(Roff.italic(parameter.paramLabel()), description(parameter));
+    }
+  }
+
+  private static void options(CommandSpec command, Roff page) {
+    page.section("OPTIONS");
+    for (OptionSpec option : options(command)) {
+      page.entry(heading(option, ManPages::bold, Roff::italic), description(option));
+    }
+  }
+
+  /** All options but hidden ones, by name. */
+  static List<OptionSpec> options(CommandSpec command) {
+    return command.options().stream()
+        .filter(option -> !option.hidden())
+        .sorted(Comparator.comparing(OptionSpec::longestName))
+        .toList();
+  }
+
+  /**
+   * An option with its value.
+   *
+   * @param name how its names are written
+   * @param value how that is written which stands for something else
+   */
+  static String heading(
+      OptionSpec option, UnaryOperator<String> name, UnaryOperator<String> value) {
+    String names = Arrays.stream(option.names()).map(name).collect(joining(", "));
+    if (option.arity().max() == 0) {
+      return names;
+    }
+    String label = value.apply(option.paramLabel());
+    return names + (option.arity().min() == 0 ? " [" + label + "]" : " " + label);
+  }
+
+  private static List<String> description(ArgSpec arg) {
+    return List.of(arg.description());
+  }
+
+  private void end(CommandSpec command, Roff page, List<String> above) {
+    page.section("EXIT STATUS");
+    Map<String, String> codes = all.getCommandSpec().usageMessage().exitCodeList();
+    codes.forEach((code, meaning) -> page.entry(bold(code), List.of(meaning)));
+    List<String> examples = examples(command);
+    if (!examples.isEmpty()) {
+      page.section("EXAMPLES");
+      page.lines(examples);
+    }
+    page.section("SEE ALSO");
+    List<String> others =
+        above.isEmpty() ? shownBelow(all).stream().map(ManPages::name).toList() : above;
+    page.paragraph(
+        others.stream().map(other -> other + "(" + SECTION + ")").collect(joining(", ")));
+  }
+
+  /** The lines at the end of a command's help, unless all commands have them. */
+  static List<String> examples(CommandSpec command) {
+    String[] footer = command.usageMessage().footer();
+    return Arrays.equals(footer, command.root().usageMessage().footer())
+        ? List.of()
+        : Arrays.stream(footer).filter(line -> !line.isBlank()).toList();
+  }
+
+  private static String bold(String text) {
+    return Roff.bold(text);
+  }
+}

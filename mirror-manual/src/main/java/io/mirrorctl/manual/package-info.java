@@ -1,0 +1,7 @@
+/**
+ * Build tools that generate the manual pages and {@code docs/reference} from the commands. They are
+ * not shipped.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.manual;

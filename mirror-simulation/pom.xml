@@ -1,0 +1,26 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>io.mirrorctl</groupId>
+    <artifactId>mirrorctl-parent</artifactId>
+    <version>0.1.0-SNAPSHOT</version>
+  </parent>
+  <artifactId>mirror-simulation</artifactId>
+  <name>mirror-simulation</name>
+  <description>Simulated disks and clusters, for tests and for mirrorctl simulate</description>
+
+  <!-- The tests of mirror-core and mirror-dlm need the simulators, but this module depends on both, and Maven allows no
+       cycle. Those two modules therefore compile these sources with their tests, which include the simulators' own. -->
+
+  <dependencies>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-core</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-dlm</artifactId>
+    </dependency>
+  </dependencies>
+</project>
