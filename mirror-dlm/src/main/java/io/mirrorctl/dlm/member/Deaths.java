@@ -7,7 +7,6 @@ import io.mirrorctl.dlm.store.Entry;
 import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -41,16 +40,60 @@ final class Deaths {
    */
   static final Duration RESPITE = Duration.ofSeconds(20);
 
-  /** What this node's agent has said about a victim. */
-  private sealed interface Said {
-    record Asked() implements Said {}
+  /** How far this node has come with fencing a member. */
+  private enum FenceState {
+    /** The agent has not been asked. Every member is in this state until its lease has expired. */
+    NOT_ASKED,
 
-    record Yes() implements Said {}
+    /** The member was lost in an outage and has {@link #RESPITE} to return and vouch for itself. */
+    GRACE_PERIOD,
 
-    record NotYet(String reason) implements Said {}
+    /**
+     * The member is an earlier incarnation of this node with requests in flight. The agent is never
+     * asked about it.
+     */
+    WRITES_IN_FLIGHT,
 
-    /** It is not asked: an earlier life of this node has requests under way. */
-    record Writes() implements Said {}
+    /** The first request to the agent is in progress. */
+    ASKED,
+
+    /** The agent has not succeeded so far, and is asked again until it does. */
+    RETRYING,
+
+    /** The agent has confirmed that the member can no longer write. */
+    FENCED;
+
+    /** Whether it is still open if the agent will be asked. */
+    boolean isUndecided() {
+      return this == NOT_ASKED || this == GRACE_PERIOD;
+    }
+  }
+
+  /** What this process knows first-hand about a member's disk requests. */
+  private enum LocalIo {
+    /** The member is not known to be an earlier incarnation in this process. */
+    UNKNOWN,
+
+    /** The member is an earlier incarnation whose last requests may still reach a disk. */
+    DRAINING,
+
+    /** The member is an earlier incarnation that can no longer write. */
+    ENDED
+  }
+
+  /**
+   * The evidence that one member can no longer write. Either {@link FenceState#FENCED} or {@link
+   * LocalIo#ENDED} is sufficient, and the two states advance independently.
+   */
+  private static final class Evidence {
+    FenceState fence = FenceState.NOT_ASKED;
+    LocalIo io = LocalIo.UNKNOWN;
+
+    /** Why the agent's last attempt did not succeed, in the state {@link FenceState#RETRYING}. */
+    String agentFailure = "";
+
+    /** Whether the listener has been notified that the member is not fenced. */
+    boolean reported;
   }
 
   private final Store store;
@@ -64,17 +107,9 @@ final class Deaths {
   private final Duration ioMargin;
   private final Duration retry;
   private final Runnable progress;
-  private final Map<Incarnation, Said> said = new HashMap<>();
-  private final Set<Incarnation> told = new HashSet<>();
 
-  /** Nodes that have, or had, the grace period. */
-  private final Set<Incarnation> spared = new HashSet<>();
-
-  /** Earlier lives of this node whose end is waited for, or has come. */
-  private final Set<Incarnation> ending = new HashSet<>();
-
-  /** Those that can write no more. */
-  private final Set<Incarnation> ended = new HashSet<>();
+  /** An entry is removed when its member leaves the view. Late callbacks then have no effect. */
+  private final Map<Incarnation, Evidence> evidence = new HashMap<>();
 
   private boolean closed;
 
@@ -113,11 +148,7 @@ final class Deaths {
 
   /** The pending members that may be removed from the view; ensures that the others will be. */
   Set<Incarnation> sure(View view) {
-    said.keySet().removeIf(id -> view.member(id).isEmpty());
-    told.removeIf(id -> view.member(id).isEmpty());
-    spared.removeIf(id -> view.member(id).isEmpty());
-    ending.removeIf(id -> view.member(id).isEmpty());
-    ended.removeIf(id -> view.member(id).isEmpty());
+    evidence.keySet().removeIf(id -> view.member(id).isEmpty());
     view.members().forEach(this::awaitEnd);
     return pending(view).stream()
         .filter(this::isSure)
@@ -142,7 +173,7 @@ final class Deaths {
   View marked(View now) {
     View next = now;
     for (ViewMember member : now.members()) {
-      if (hasAgentsYes(member.id()) || ended.contains(member.id())) {
+      if (hasAgentsYes(member.id()) || hasEnded(member.id())) {
         next = Regroup.vouched(next, member.id());
       }
     }
@@ -150,21 +181,48 @@ final class Deaths {
   }
 
   private boolean hasAgentsYes(Incarnation id) {
-    return !agent.isNone() && said.get(id) instanceof Said.Yes;
+    return !agent.isNone() && fenceState(id) == FenceState.FENCED;
+  }
+
+  /** Returns the entry of a member of the view, and creates it if necessary. */
+  private Evidence evidenceOf(Incarnation id) {
+    return evidence.computeIfAbsent(id, _ -> new Evidence());
+  }
+
+  private FenceState fenceState(Incarnation id) {
+    Evidence known = evidence.get(id);
+    return known == null ? FenceState.NOT_ASKED : known.fence;
+  }
+
+  private LocalIo localIo(Incarnation id) {
+    Evidence known = evidence.get(id);
+    return known == null ? LocalIo.UNKNOWN : known.io;
+  }
+
+  private boolean hasEnded(Incarnation id) {
+    return localIo(id) == LocalIo.ENDED;
+  }
+
+  /** Whether the result of a fencing step is still needed. */
+  private boolean isBeingFenced(Incarnation id) {
+    return !closed && !fenceState(id).isUndecided();
   }
 
   /** An earlier life of this node may end only now. */
   private void awaitEnd(ViewMember member) {
     Incarnation id = member.id();
     past.end(member)
-        .filter(_ -> ending.add(id))
-        .ifPresent(end -> loop.then(end, (_, _) -> loop.after(ioMargin, () -> hasEnded(id))));
+        .filter(_ -> localIo(id) == LocalIo.UNKNOWN)
+        .ifPresent(end -> {
+          evidenceOf(id).io = LocalIo.DRAINING;
+          loop.then(end, (_, _) -> loop.after(ioMargin, () -> markEnded(id)));
+        });
   }
 
   /** What failed because its path broke may have been carried out until now. */
-  private void hasEnded(Incarnation id) {
-    if (ending.contains(id)) {
-      ended.add(id);
+  private void markEnded(Incarnation id) {
+    if (localIo(id) != LocalIo.UNKNOWN) {
+      evidenceOf(id).io = LocalIo.ENDED;
       tell();
     }
   }
@@ -234,7 +292,7 @@ final class Deaths {
       loop.after(left, this::tell);
       return false;
     }
-    return member.vouched() || ended.contains(member.id()) || isFencedOrAsked(member);
+    return member.vouched() || hasEnded(member.id()) || isFencedOrAsked(member);
   }
 
   /** Until nobody's clock can show the lease as valid and its last I/O has ended. */
@@ -248,8 +306,8 @@ final class Deaths {
     Incarnation id = member.id();
     // nobody else could vouch for an earlier process of this node
     boolean canReturn = id.node() != node || past.end(member).isPresent();
-    if (!agent.isNone() && canReturn && (spared.contains(id) || peers.isOutage(id))) {
-      spared.add(id);
+    if (!agent.isNone() && canReturn && (isSpared(id) || peers.isOutage(id))) {
+      evidenceOf(id).fence = FenceState.GRACE_PERIOD;
       return RESPITE.minus(peers.sinceAway(id));
     }
     return Duration.ZERO;
@@ -258,7 +316,7 @@ final class Deaths {
   /** By the word of this node's agent; asks it, if nobody has yet and it is time to. */
   private boolean isFencedOrAsked(ViewMember member) {
     Incarnation id = member.id();
-    if (!said.containsKey(id)) {
+    if (fenceState(id).isUndecided()) {
       Duration left = respiteLeft(member);
       if (left.isPositive()) {
         loop.after(left, this::tell);
@@ -266,25 +324,26 @@ final class Deaths {
       }
       if (!agent.isNone() && past.end(member).isPresent()) {
         // an agent answers for other hosts: on its own one it can say yes to anything
-        said.put(id, new Said.Writes());
+        evidenceOf(id).fence = FenceState.WRITES_IN_FLIGHT;
         tellUnfenced(id, WRITES);
         return false;
       }
-      said.put(id, new Said.Asked());
-      if (spared.contains(id)) {
+      boolean hadGracePeriod = isSpared(id);
+      evidenceOf(id).fence = FenceState.ASKED;
+      if (hadGracePeriod) {
         askUnlessVouched(id);
       } else {
         ask(id);
       }
     }
-    if (said.get(id) instanceof Said.Yes && !counts() && !isForOthers()) {
+    if (fenceState(id) == FenceState.FENCED && !counts() && !isForOthers()) {
       tellUnfenced(id, NOBODY);
     }
     return isFenced(id);
   }
 
   private boolean isFenced(Incarnation id) {
-    return said.get(id) instanceof Said.Yes && counts();
+    return fenceState(id) == FenceState.FENCED && counts();
   }
 
   /** Whether the yes of this node's agent does. */
@@ -301,7 +360,9 @@ final class Deaths {
   }
 
   private void tellUnfenced(Incarnation id, String why) {
-    if (told.add(id)) {
+    Evidence known = evidenceOf(id);
+    if (!known.reported) {
+      known.reported = true;
       listener.unfenced(id, why);
     }
   }
@@ -311,14 +372,14 @@ final class Deaths {
     loop.when(
         store.read(MembershipZnodes.VIEW),
         (entry, failure) -> {
-          if (closed || !said.containsKey(id)) {
+          if (!isBeingFenced(id)) {
             return;
           }
           if (failure == null && entry.filter(newest -> isOpen(newest, id)).isPresent()) {
             ask(id);
           } else {
             // the change is reported separately
-            said.remove(id);
+            evidenceOf(id).fence = FenceState.GRACE_PERIOD;
           }
         });
   }
@@ -343,11 +404,11 @@ final class Deaths {
   }
 
   private void said(Incarnation id, FenceAgent.Answer answer, Throwable failure) {
-    if (closed || !said.containsKey(id)) {
+    if (!isBeingFenced(id)) {
       return;
     }
     if (failure == null && answer instanceof FenceAgent.Answer.Fenced) {
-      said.put(id, new Said.Yes());
+      evidenceOf(id).fence = FenceState.FENCED;
       tell();
       return;
     }
@@ -355,12 +416,14 @@ final class Deaths {
         failure != null
             ? "it failed: " + Throwables.getRootCause(failure)
             : ((FenceAgent.Answer.NotYet) answer).reason();
-    said.put(id, new Said.NotYet(reason));
+    Evidence known = evidenceOf(id);
+    known.fence = FenceState.RETRYING;
+    known.agentFailure = reason;
     tellUnfenced(id, reason);
     loop.after(
         retry,
         () -> {
-          if (!closed && said.containsKey(id)) {
+          if (isBeingFenced(id)) {
             ask(id);
           }
         });
@@ -379,14 +442,14 @@ final class Deaths {
         && member.state() != ViewMember.State.STOPPING
         && !leaseLeft(member).isPositive()
         && !member.vouched()
-        && !ended.contains(member.id())
+        && !hasEnded(member.id())
         && !isSpared(member.id())
         && !isFenced(member.id());
   }
 
   /** Whether it still has its respite. */
   private boolean isSpared(Incarnation id) {
-    return spared.contains(id) && !said.containsKey(id);
+    return fenceState(id) == FenceState.GRACE_PERIOD;
   }
 
   /** What is waited for before the member leaves the view; empty while it is not away. */
@@ -399,24 +462,27 @@ final class Deaths {
     if (left.isPositive() && member.state() != ViewMember.State.STOPPING) {
       return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
     }
-    if (member.vouched() || ended.contains(member.id())) {
+    if (member.vouched() || hasEnded(member.id())) {
       return Optional.of(why + ", it can no longer write");
     }
-    if (isSpared(member.id())) {
-      return Optional.of(
-          "%s, the fence agent is asked in %d ms unless it comes back"
-              .formatted(
-                  why, Math.max(0, RESPITE.minus(peers.sinceAway(member.id())).toMillis() + 1)));
-    }
+    Incarnation id = member.id();
     return Optional.of(
-        switch (said.get(member.id())) {
-          case null -> why;
-          case Said.Asked() -> why + ", fencing is in progress";
-          case Said.Yes() when !counts() ->
-              why + ", " + (isForOthers() ? "the fence agent of another node is asked" : NOBODY);
-          case Said.Yes() -> why + ", it is fenced";
-          case Said.Writes() -> why + ", " + WRITES;
-          case Said.NotYet(String reason) -> why + ", fencing has not succeeded yet: " + reason;
+        switch (fenceState(id)) {
+          case NOT_ASKED -> why;
+          case GRACE_PERIOD ->
+              "%s, the fence agent is asked in %d ms unless it comes back"
+                  .formatted(why, Math.max(0, RESPITE.minus(peers.sinceAway(id)).toMillis() + 1));
+          case WRITES_IN_FLIGHT -> why + ", " + WRITES;
+          case ASKED -> why + ", fencing is in progress";
+          case RETRYING -> why + ", fencing has not succeeded yet: " + evidenceOf(id).agentFailure;
+          case FENCED -> why + ", " + describeConfirmation();
         });
+  }
+
+  private String describeConfirmation() {
+    if (counts()) {
+      return "it is fenced";
+    }
+    return isForOthers() ? "the fence agent of another node is asked" : NOBODY;
   }
 }

@@ -26,8 +26,8 @@ class PlantedFencingBugsTest {
         PlantedBug.of(
             "a node without an agent tells the others that the dead is fenced",
             "dlm/member/Deaths",
-            "return !agent.isNone() && said.get(id) instanceof Said.Yes;",
-            "return said.get(id) instanceof Said.Yes;"),
+            "return !agent.isNone() && fenceState(id) == FenceState.FENCED;",
+            "return fenceState(id) == FenceState.FENCED;"),
         PlantedBug.of(
             "a node vouches for an earlier life whose I/O has not returned",
             "dlm/member/ClusterMember",
@@ -51,13 +51,13 @@ class PlantedFencingBugsTest {
         PlantedBug.of(
             "who comes back does not vouch for its earlier life",
             "dlm/member/Deaths",
-            "if (hasAgentsYes(member.id()) || ended.contains(member.id())) {",
+            "if (hasAgentsYes(member.id()) || hasEnded(member.id())) {",
             "if (hasAgentsYes(member.id())) {"),
         PlantedBug.of(
             "the dead are never fenced after an outage",
             "dlm/member/Deaths",
             "Duration left = respiteLeft(member);",
-            "Duration left = spared.contains(id) ? RESPITE : respiteLeft(member);"));
+            "Duration left = isSpared(id) ? RESPITE : respiteLeft(member);"));
   }
 
   @ParameterizedTest
