@@ -14,7 +14,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
-import org.jspecify.annotations.Nullable;
 
 /**
  * Ensures that each LUN has a master. Only the record of the LUN says which head that is; it
@@ -70,21 +69,40 @@ final class Masters {
     cares.keySet().forEach(this::settle);
   }
 
+  /** Whether this head may take a LUN back from a working master. Times are ticker readings. */
+  private sealed interface Candidacy {
+    /** This head cannot be the master, for example because it does not have the array in use. */
+    record Unavailable() implements Candidacy {}
+
+    /** This head abstained while it was unavailable, and becomes {@link Settled} if it returns. */
+    record Abstained() implements Candidacy {}
+
+    /** This head can be the master, and may take the LUN back {@link #BACK} after its return. */
+    record Returning(long availableSince) implements Candidacy {}
+
+    /**
+     * This head has been the master since its return, or has abstained. Another master is therefore
+     * intended, until the LUN's preference changes to this head.
+     */
+    record Settled(long availableSince) implements Candidacy {}
+  }
+
+  /** Whether a LUN had a master when this head last checked. */
+  private sealed interface Leadership {
+    /** The LUN has a master, or its master has only just been appointed. */
+    record Led() implements Leadership {}
+
+    /** The LUN has had no master since this ticker reading. */
+    record Vacant(long since) implements Leadership {}
+  }
+
   /** What this head has seen of one LUN. */
   private final class Care {
     private final UUID array;
     private final UnitSource.Unit unit;
 
-    /** Since when this head can be the master; null if it cannot. */
-    private @Nullable Long ableSince;
-
-    private @Nullable Long orphanSince;
-
-    /**
-     * Whether this head has been the master since, so that losing the role was intended, or is not
-     * to be the master.
-     */
-    private boolean had;
+    private Candidacy candidacy = new Candidacy.Unavailable();
+    private Leadership leadership = new Leadership.Led();
 
     /** Whether the LUN prefers this head, by which an operator may mean something newer. */
     private boolean preferred;
@@ -97,7 +115,27 @@ final class Masters {
     }
 
     synchronized void abstain() {
-      had = true;
+      candidacy =
+          switch (candidacy) {
+            case Candidacy.Unavailable() -> new Candidacy.Abstained();
+            case Candidacy.Returning(long since) -> new Candidacy.Settled(since);
+            case Candidacy.Abstained _, Candidacy.Settled _ -> candidacy;
+          };
+    }
+
+    /** Returns the next state of a head that can be the master at this time. */
+    private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
+      long since =
+          switch (candidacy) {
+            case Candidacy.Unavailable _, Candidacy.Abstained _ -> time;
+            case Candidacy.Returning(long earlier) -> earlier;
+            case Candidacy.Settled(long earlier) -> earlier;
+          };
+      boolean wasSettled =
+          candidacy instanceof Candidacy.Settled || candidacy instanceof Candidacy.Abstained;
+      return isMaster || (wasSettled && !newlyPreferred)
+          ? new Candidacy.Settled(since)
+          : new Candidacy.Returning(since);
     }
 
     synchronized void look() {
@@ -105,37 +143,34 @@ final class Masters {
       HeadRoles roles = unit.state().record().roles();
       long time = env.ticker().read();
       if (now.able(own, array).isEmpty()) {
-        ableSince = null;
-        had = false;
+        candidacy = new Candidacy.Unavailable();
         return;
-      }
-      if (ableSince == null) {
-        ableSince = time;
       }
       Optional<Heads.Head> master = now.master(roles, array);
       if (master.isPresent() || now.isMasterNew(roles)) {
-        orphanSince = null;
-      } else if (orphanSince == null) {
-        orphanSince = time;
+        leadership = new Leadership.Led();
+      } else if (leadership instanceof Leadership.Led) {
+        leadership = new Leadership.Vacant(time);
       }
       boolean isPreferred = roles.preferred().filter(one -> one == own).isPresent();
-      had &= preferred || !isPreferred;
-      preferred = isPreferred;
+
       boolean isOurs = master.filter(this::isOwn).isPresent();
-      had |= isOurs;
+      boolean newlyPreferred = isPreferred && !preferred;
+      candidacy = whileAvailable(time, isOurs, newlyPreferred);
+      preferred = isPreferred;
       if (!taking.isDone() || isOurs) {
         return;
       }
       boolean inherits =
-          orphanSince != null
+          leadership instanceof Leadership.Vacant(long vacantSince)
               && (now.heir(roles, array, isByLink(unit)).filter(this::isOwn).isPresent()
-                  || time - orphanSince >= HEIR.toNanos());
+                  || time - vacantSince >= HEIR.toNanos());
       boolean returns =
-          !had
+          candidacy instanceof Candidacy.Returning(long availableSince)
               && master.isPresent()
               && (isPreferred || isOnlyPath(unit, now, master.get().entry().group()))
               && !isOnlyPath(unit, now, own)
-              && time - ableSince >= BACK.toNanos();
+              && time - availableSince >= BACK.toNanos();
       if (inherits || returns) {
         var done = new CompletableFuture<Void>();
         taking = done;
