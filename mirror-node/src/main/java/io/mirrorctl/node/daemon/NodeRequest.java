@@ -5,8 +5,8 @@ import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonInclude;
-import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonTypeName;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.cluster.AwayNode;
@@ -27,67 +27,26 @@ import java.util.Set;
  * What a client asks of a node over its control socket: one line of JSON, whose {@code do} names
  * the request. Disks are named by absolute paths or URLs.
  *
+ * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the
+ * type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the
+ * records because the interface is sealed.
+ *
  * @param <A> what the node answers
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "do")
-@JsonSubTypes({
-  @JsonSubTypes.Type(value = NodeRequest.Assemble.class, name = "assemble"),
-  @JsonSubTypes.Type(value = NodeRequest.Scan.class, name = "scan"),
-  @JsonSubTypes.Type(value = NodeRequest.Stop.class, name = "stop"),
-  @JsonSubTypes.Type(value = NodeRequest.Remember.class, name = "remember"),
-  @JsonSubTypes.Type(value = NodeRequest.Forget.class, name = "forget"),
-  @JsonSubTypes.Type(value = NodeRequest.Autostart.class, name = "autostart"),
-  @JsonSubTypes.Type(value = NodeRequest.Discover.class, name = "discover"),
-  @JsonSubTypes.Type(value = NodeRequest.Detail.class, name = "detail"),
-  @JsonSubTypes.Type(value = NodeRequest.Status.class, name = "status"),
-  @JsonSubTypes.Type(value = NodeRequest.Add.class, name = "add"),
-  @JsonSubTypes.Type(value = NodeRequest.Confirm.class, name = "confirm"),
-  @JsonSubTypes.Type(value = NodeRequest.Fail.class, name = "fail"),
-  @JsonSubTypes.Type(value = NodeRequest.Remove.class, name = "remove"),
-  @JsonSubTypes.Type(value = NodeRequest.ReAdd.class, name = "re-add"),
-  @JsonSubTypes.Type(value = NodeRequest.Replace.class, name = "replace"),
-  @JsonSubTypes.Type(value = NodeRequest.Grow.class, name = "grow"),
-  @JsonSubTypes.Type(value = NodeRequest.ChangeBitmap.class, name = "change-bitmap"),
-  @JsonSubTypes.Type(value = NodeRequest.ChangeLogicalBlocks.class, name = "change-blocks"),
-  @JsonSubTypes.Type(value = NodeRequest.ChangeSectorSize.class, name = "change-sector-size"),
-  @JsonSubTypes.Type(value = NodeRequest.ChangeChecksums.class, name = "change-checksums"),
-  @JsonSubTypes.Type(value = NodeRequest.Scrub.class, name = "scrub"),
-  @JsonSubTypes.Type(value = NodeRequest.Check.class, name = "check"),
-  @JsonSubTypes.Type(value = NodeRequest.Damage.class, name = "damage"),
-  @JsonSubTypes.Type(value = NodeRequest.Sync.class, name = "sync"),
-  @JsonSubTypes.Type(value = NodeRequest.Wait.class, name = "wait"),
-  @JsonSubTypes.Type(value = NodeRequest.Monitor.class, name = "monitor"),
-  @JsonSubTypes.Type(value = NodeRequest.DryRun.class, name = "dry-run"),
-  @JsonSubTypes.Type(value = NodeRequest.Config.class, name = "config"),
-  @JsonSubTypes.Type(value = NodeRequest.Members.class, name = "members"),
-  @JsonSubTypes.Type(value = NodeRequest.OkToStop.class, name = "ok-to-stop"),
-  @JsonSubTypes.Type(value = NodeRequest.AwayNodes.class, name = "away-nodes"),
-  @JsonSubTypes.Type(value = NodeRequest.Fencing.class, name = "fencing"),
-  @JsonSubTypes.Type(value = NodeRequest.Quorum.class, name = "quorum"),
-  @JsonSubTypes.Type(value = NodeRequest.Locks.class, name = "locks"),
-  @JsonSubTypes.Type(value = NodeRequest.Why.class, name = "why"),
-  @JsonSubTypes.Type(value = NodeRequest.Eject.class, name = "eject"),
-  @JsonSubTypes.Type(value = NodeRequest.Regroup.class, name = "regroup"),
-  @JsonSubTypes.Type(value = NodeRequest.RequireFencing.class, name = "require-fencing"),
-  @JsonSubTypes.Type(value = NodeRequest.Unreachable.class, name = "unreachable"),
-  @JsonSubTypes.Type(value = NodeRequest.SetQuorumOwner.class, name = "set-quorum-owner"),
-  @JsonSubTypes.Type(value = NodeRequest.Leave.class, name = "leave"),
-  @JsonSubTypes.Type(value = NodeRequest.Targets.class, name = "targets"),
-  @JsonSubTypes.Type(value = NodeRequest.ChangeTarget.class, name = "change-target"),
-  @JsonSubTypes.Type(value = NodeRequest.Heads.class, name = "heads"),
-  @JsonSubTypes.Type(value = NodeRequest.Failover.class, name = "failover"),
-  @JsonSubTypes.Type(value = NodeRequest.Failback.class, name = "failback"),
-  @JsonSubTypes.Type(value = NodeRequest.Prefer.class, name = "prefer"),
-  @JsonSubTypes.Type(value = NodeRequest.RenewLun.class, name = "renew-lun"),
-  @JsonSubTypes.Type(value = NodeRequest.ForgetHead.class, name = "forget-head"),
-  @JsonSubTypes.Type(value = NodeRequest.Risks.class, name = "risks"),
-  @JsonSubTypes.Type(value = NodeRequest.Problems.class, name = "problems"),
-  @JsonSubTypes.Type(value = NodeRequest.NbdAddresses.class, name = "nbd-addresses"),
-  @JsonSubTypes.Type(value = NodeRequest.DiskIo.class, name = "disk-io")
-})
 public sealed interface NodeRequest<A> {
 
+  /**
+   * A request that changes nothing. {@code mirrorctl why} does not list it as a running command,
+   * even if it waits.
+   */
+  sealed interface Query<A> extends NodeRequest<A> {}
+
+  /** A change that supports a {@link DryRun}. */
+  sealed interface Previewable<A> extends NodeRequest<A> {}
+
   /** Starts an array. */
+  @JsonTypeName("assemble")
   record Assemble(
       String array,
       List<String> disks,
@@ -105,9 +64,11 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Assembles what is configured, or what is there. */
+  @JsonTypeName("scan")
   record Scan() implements NodeRequest<ScanResult> {}
 
   /** Records a running array, so that it starts automatically: on all nodes, if it is shared. */
+  @JsonTypeName("remember")
   record Remember(String array) implements NodeRequest<Nothing> {
     public Remember {
       ArrayNames.check(array);
@@ -115,6 +76,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Stops an array and reverses {@link Remember}. */
+  @JsonTypeName("forget")
   record Forget(String array) implements NodeRequest<Nothing> {
     public Forget {
       ArrayNames.check(array);
@@ -122,15 +84,18 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Lists the arrays that the node assembles when it starts. */
-  record Autostart() implements NodeRequest<Autostart.Names> {
+  @JsonTypeName("autostart")
+  record Autostart() implements Query<Autostart.Names> {
     /** The arrays in the node's configuration, and those that were recorded by {@link Remember}. */
     public record Names(Set<String> configured, Set<String> remembered) {}
   }
 
   /** Lists the nodes and disk servers of the cluster. */
-  record Discover() implements NodeRequest<Topology> {}
+  @JsonTypeName("discover")
+  record Discover() implements Query<Topology> {}
 
   /** Stops an array; answered when its disks are closed. */
+  @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {
     public Stop {
       ArrayNames.check(array);
@@ -138,7 +103,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Reports the state of an array. */
-  record Detail(String array) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("detail")
+  record Detail(String array) implements Query<ArrayDetail> {
     public Detail {
       ArrayNames.check(array);
     }
@@ -150,8 +116,9 @@ public sealed interface NodeRequest<A> {
    * @param setNames also the names in their superblocks, which clients of the first release refuse;
    *     its nodes refuse the key
    */
+  @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
-      implements NodeRequest<List<ArraySummary>> {
+      implements Query<List<ArraySummary>> {
     /** What every client understands. */
     public Status() {
       this(false);
@@ -159,7 +126,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Adds a disk. */
-  record Add(String array, String disk, boolean force) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("add")
+  record Add(String array, String disk, boolean force) implements Previewable<ArrayDetail> {
     public Add {
       ArrayNames.check(array);
       checkDisk(disk);
@@ -171,6 +139,7 @@ public sealed interface NodeRequest<A> {
    *
    * @param disk empty: it is not here
    */
+  @JsonTypeName("confirm")
   record Confirm(String array, Optional<String> disk) implements NodeRequest<ArrayDetail> {
     public Confirm {
       ArrayNames.check(array);
@@ -179,6 +148,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Stops using a member. */
+  @JsonTypeName("fail")
   record Fail(String array, String disk) implements NodeRequest<ArrayDetail> {
     public Fail {
       ArrayNames.check(array);
@@ -187,7 +157,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Lets go of a faulty member or a spare. */
-  record Remove(String array, String disk) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("remove")
+  record Remove(String array, String disk) implements Previewable<ArrayDetail> {
     public Remove {
       ArrayNames.check(array);
       checkDisk(disk);
@@ -195,7 +166,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Takes a former member back. */
-  record ReAdd(String array, String disk) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("re-add")
+  record ReAdd(String array, String disk) implements Previewable<ArrayDetail> {
     public ReAdd {
       ArrayNames.check(array);
       checkDisk(disk);
@@ -203,8 +175,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Fills {@code with} while {@code disk} stays in use, then takes it over. */
+  @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
-      implements NodeRequest<ArrayDetail> {
+      implements Previewable<ArrayDetail> {
     public Replace {
       ArrayNames.check(array);
       checkDisk(disk);
@@ -218,9 +191,10 @@ public sealed interface NodeRequest<A> {
    * @param sizeBytes {@link #LARGEST} for as much as the members allow
    * @param assumeClean what is new is the same on all members
    */
+  @JsonTypeName("grow")
   record Grow(
       String array, OptionalInt members, OptionalLong sizeBytes, boolean force, boolean assumeClean)
-      implements NodeRequest<ArrayDetail> {
+      implements Previewable<ArrayDetail> {
     /** As large as the members allow. */
     public static final long LARGEST = Long.MAX_VALUE;
 
@@ -239,13 +213,14 @@ public sealed interface NodeRequest<A> {
    * @param force also on disks of which other nodes might not see the same data; released nodes do
    *     not know this key
    */
+  @JsonTypeName("change-bitmap")
   record ChangeBitmap(
       String array,
       BitmapKind kind,
       OptionalLong chunkBytes,
       OptionalInt slots,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean force)
-      implements NodeRequest<ArrayDetail> {
+      implements Previewable<ArrayDetail> {
     public ChangeBitmap {
       ArrayNames.check(array);
       requireNonNull(kind, "no kind of bitmap given");
@@ -257,7 +232,8 @@ public sealed interface NodeRequest<A> {
    *
    * @param bytes 512, 1024, 2048 or 4096; 0 if the disks' sectors decide
    */
-  record ChangeLogicalBlocks(String array, int bytes) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("change-blocks")
+  record ChangeLogicalBlocks(String array, int bytes) implements Previewable<ArrayDetail> {
     public ChangeLogicalBlocks {
       ArrayNames.check(array);
     }
@@ -268,7 +244,8 @@ public sealed interface NodeRequest<A> {
    *
    * @param bytes 512, 1024, 2048 or 4096
    */
-  record ChangeSectorSize(String array, int bytes) implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("change-sector-size")
+  record ChangeSectorSize(String array, int bytes) implements Previewable<ArrayDetail> {
     public ChangeSectorSize {
       ArrayNames.check(array);
     }
@@ -280,8 +257,9 @@ public sealed interface NodeRequest<A> {
    * @param on empty if the array is to keep the checksums that it has
    * @param verifyReads as before, or cached, if not given
    */
+  @JsonTypeName("change-checksums")
   record ChangeChecksums(String array, Optional<Boolean> on, Optional<Checksums.Verify> verifyReads)
-      implements NodeRequest<ArrayDetail> {
+      implements Previewable<ArrayDetail> {
     public ChangeChecksums {
       ArrayNames.check(array);
       checkArgument(on.isPresent() || verifyReads.isPresent(), "nothing to change");
@@ -297,6 +275,7 @@ public sealed interface NodeRequest<A> {
    * @param from the member to take the data from; only with {@code repair}
    * @param mend a check rewrites what checksums prove wrong; released nodes do not know this key
    */
+  @JsonTypeName("scrub")
   record Scrub(
       String array,
       boolean repair,
@@ -321,6 +300,7 @@ public sealed interface NodeRequest<A> {
    *
    * @param restart whether to start at the beginning in any case
    */
+  @JsonTypeName("check")
   record Check(String array, boolean mend, boolean restart) implements NodeRequest<CheckResult> {
     public Check {
       ArrayNames.check(array);
@@ -332,6 +312,7 @@ public sealed interface NodeRequest<A> {
    *
    * @param acknowledge whether to clear the uncertain sectors and delete the saved copies first
    */
+  @JsonTypeName("damage")
   record Damage(String array, boolean acknowledge) implements NodeRequest<DamageReport> {
     public Damage {
       ArrayNames.check(array);
@@ -339,6 +320,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Controls resync, recovery, check and repair. Speeds are bytes per second, 0 for no maximum. */
+  @JsonTypeName("sync")
   record Sync(
       String array,
       boolean pause,
@@ -358,8 +340,8 @@ public sealed interface NodeRequest<A> {
    *
    * @param timeoutMillis after which the request fails; empty for never
    */
-  record Wait(String array, Until until, OptionalLong timeoutMillis)
-      implements NodeRequest<ArrayDetail> {
+  @JsonTypeName("wait")
+  record Wait(String array, Until until, OptionalLong timeoutMillis) implements Query<ArrayDetail> {
     public Wait {
       ArrayNames.check(array);
       requireNonNull(until, "until");
@@ -382,8 +364,9 @@ public sealed interface NodeRequest<A> {
    * @param states whether to begin with what is wrong already, each event with {@link
    *     NodeEvent#state}, which older clients do not know
    */
+  @JsonTypeName("monitor")
   record Monitor(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean states)
-      implements NodeRequest<Nothing> {
+      implements Query<Nothing> {
     /** Only what happens from now on. */
     public Monitor() {
       this(false);
@@ -394,32 +377,40 @@ public sealed interface NodeRequest<A> {
    * Reports what runs, as a configuration file: its keys and their values. Nodes of the first
    * release do not know it.
    */
-  record Config() implements NodeRequest<Map<String, Object>> {}
+  @JsonTypeName("config")
+  record Config() implements Query<Map<String, Object>> {}
 
   /** Describes the cluster. */
-  record Members() implements NodeRequest<ClusterMembers> {}
+  @JsonTypeName("members")
+  record Members() implements Query<ClusterMembers> {}
 
   /** Lists nodes that were in the cluster and no longer are; released nodes do not know it. */
-  record AwayNodes() implements NodeRequest<List<AwayNode>> {}
+  @JsonTypeName("away-nodes")
+  record AwayNodes() implements Query<List<AwayNode>> {}
 
   /** Reports whether the node's host can be stopped without interrupting a clustered array. */
-  record OkToStop() implements NodeRequest<StopReport> {}
+  @JsonTypeName("ok-to-stop")
+  record OkToStop() implements Query<StopReport> {}
 
   /** Reports how dead nodes are fenced; nodes of the first release do not know it. */
-  record Fencing() implements NodeRequest<FencingReport> {}
+  @JsonTypeName("fencing")
+  record Fencing() implements Query<FencingReport> {}
 
   /** Reports how the nodes agree on membership; nodes of the first release do not know it. */
-  record Quorum() implements NodeRequest<QuorumReport> {}
+  @JsonTypeName("quorum")
+  record Quorum() implements Query<QuorumReport> {}
 
   /** Lists the locks of one shared array, or of all. */
-  record Locks(Optional<String> array) implements NodeRequest<List<ArrayLocks>> {
+  @JsonTypeName("locks")
+  record Locks(Optional<String> array) implements Query<List<ArrayLocks>> {
     public Locks {
       array.ifPresent(ArrayNames::check);
     }
   }
 
   /** Reports what waits for what: about one array, or about all and the node. */
-  record Why(Optional<String> array) implements NodeRequest<List<Waiter>> {
+  @JsonTypeName("why")
+  record Why(Optional<String> array) implements Query<List<Waiter>> {
     public Why {
       array.ifPresent(ArrayNames::check);
     }
@@ -431,19 +422,23 @@ public sealed interface NodeRequest<A> {
    * @param node its name or number
    * @param fenced whether the operator says that it can write no more
    */
-  record Eject(String node, boolean fenced) implements NodeRequest<Outcome> {
+  @JsonTypeName("eject")
+  record Eject(String node, boolean fenced) implements Previewable<Outcome> {
     public Eject {
       checkNode(node);
     }
   }
 
   /** Takes the cluster through a regroup. */
+  @JsonTypeName("regroup")
   record Regroup() implements NodeRequest<Outcome> {}
 
   /** Changes whether deaths wait for a fence command, for all nodes. */
+  @JsonTypeName("require-fencing")
   record RequireFencing(boolean required) implements NodeRequest<Outcome> {}
 
   /** Reports that this node cannot reach another, by its name or number. */
+  @JsonTypeName("unreachable")
   record Unreachable(String node) implements NodeRequest<Outcome> {
     public Unreachable {
       checkNode(node);
@@ -451,6 +446,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Gives the quorum to a node, by its name or number, or to none. */
+  @JsonTypeName("set-quorum-owner")
   record SetQuorumOwner(Optional<String> node) implements NodeRequest<Outcome> {
     public SetQuorumOwner {
       node.ifPresent(NodeRequest::checkNode);
@@ -463,6 +459,7 @@ public sealed interface NodeRequest<A> {
    * @param shutdown whether the machine is about to go down: the node stays in the others' list
    *     until its process ends; released nodes do not know this key
    */
+  @JsonTypeName("leave")
   record Leave(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean shutdown)
       implements NodeRequest<Outcome> {
     /** For good. */
@@ -472,9 +469,11 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Lists the iSCSI targets. */
-  record Targets() implements NodeRequest<List<TargetStatus>> {}
+  @JsonTypeName("targets")
+  record Targets() implements Query<List<TargetStatus>> {}
 
   /** Changes an iSCSI target. */
+  @JsonTypeName("change-target")
   record ChangeTarget(TargetChange target) implements NodeRequest<Outcome> {
     public ChangeTarget {
       requireNonNull(target, "no change given");
@@ -484,24 +483,14 @@ public sealed interface NodeRequest<A> {
   /**
    * Looks whether a change would be refused, and changes nothing; the answer says what it would do.
    *
-   * @param change an {@link Add}, {@link ReAdd}, {@link Remove}, {@link Replace}, {@link Grow},
-   *     {@link ChangeBitmap}, {@link ChangeLogicalBlocks}, {@link ChangeSectorSize}, {@link
-   *     ChangeChecksums} or {@link Eject}
+   * @param change a {@link Previewable} request
    */
-  record DryRun(NodeRequest<?> change) implements NodeRequest<Outcome> {
+  @JsonTypeName("dry-run")
+  record DryRun(NodeRequest<?> change) implements Query<Outcome> {
     public DryRun {
       requireNonNull(change, "no change given");
       checkArgument(
-          change instanceof Add
-              || change instanceof ReAdd
-              || change instanceof Remove
-              || change instanceof Replace
-              || change instanceof Grow
-              || change instanceof ChangeBitmap
-              || change instanceof ChangeLogicalBlocks
-              || change instanceof ChangeSectorSize
-              || change instanceof ChangeChecksums
-              || change instanceof Eject,
+          change instanceof Previewable,
           "only changes of disks, of the size and of the cluster have a dry run");
     }
   }
@@ -511,30 +500,38 @@ public sealed interface NodeRequest<A> {
   record Nothing() {}
 
   /** Where the node serves its arrays over NBD, as {@code --nbd} names it. */
-  record NbdAddresses() implements NodeRequest<List<String>> {}
+  @JsonTypeName("nbd-addresses")
+  record NbdAddresses() implements Query<List<String>> {}
 
   /**
    * Returns the problems of the node and its cluster. Nodes of earlier releases reject this
    * request.
    */
-  record Problems() implements NodeRequest<Health> {}
+  @JsonTypeName("problems")
+  record Problems() implements Query<Health> {}
 
   /** Returns, by array, a notice for each member that would not survive a restart. */
-  record Risks() implements NodeRequest<Map<String, List<String>>> {}
+  @JsonTypeName("risks")
+  record Risks() implements Query<Map<String, List<String>>> {}
 
   /** Reports how requests go to local disks; released nodes do not know it. */
-  record DiskIo() implements NodeRequest<DiskIoReport> {}
+  @JsonTypeName("disk-io")
+  record DiskIo() implements Query<DiskIoReport> {}
 
   /** Reports which nodes serve iSCSI targets together. */
-  record Heads() implements NodeRequest<HeadsStatus> {}
+  @JsonTypeName("heads")
+  record Heads() implements Query<HeadsStatus> {}
 
   /** Has other nodes be the masters of this one's LUNs. */
+  @JsonTypeName("failover")
   record Failover() implements NodeRequest<Outcome> {}
 
   /** Has the preferred node of each LUN be its master. */
+  @JsonTypeName("failback")
   record Failback() implements NodeRequest<Outcome> {}
 
   /** Says which node, by its name or number, is to be the master of an array that is a LUN. */
+  @JsonTypeName("prefer")
   record Prefer(String array, String node) implements NodeRequest<Outcome> {
     public Prefer {
       ArrayNames.check(array);
@@ -543,6 +540,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Has an array served as a LUN although what initiators had reserved of it is lost. */
+  @JsonTypeName("renew-lun")
   record RenewLun(String array) implements NodeRequest<Outcome> {
     public RenewLun {
       ArrayNames.check(array);
@@ -550,6 +548,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /** Forgets a node that served targets with others and is gone, by its name or number. */
+  @JsonTypeName("forget-head")
   record ForgetHead(String node) implements NodeRequest<Outcome> {
     public ForgetHead {
       checkNode(node);

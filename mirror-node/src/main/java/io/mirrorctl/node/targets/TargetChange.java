@@ -4,8 +4,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSetter;
-import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonTypeName;
 import com.fasterxml.jackson.annotation.Nulls;
 import io.mirrorctl.iscsi.IscsiName;
 import java.util.Optional;
@@ -13,14 +13,6 @@ import java.util.OptionalInt;
 
 /** What an operator changes about a target, as it comes over the control socket. */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "change")
-@JsonSubTypes({
-  @JsonSubTypes.Type(value = TargetChange.Create.class, name = "create"),
-  @JsonSubTypes.Type(value = TargetChange.Delete.class, name = "delete"),
-  @JsonSubTypes.Type(value = TargetChange.Map.class, name = "map"),
-  @JsonSubTypes.Type(value = TargetChange.Unmap.class, name = "unmap"),
-  @JsonSubTypes.Type(value = TargetChange.Allow.class, name = "allow"),
-  @JsonSubTypes.Type(value = TargetChange.Deny.class, name = "deny")
-})
 public sealed interface TargetChange {
   /** Stands for every initiator. */
   String ANY = "any";
@@ -47,6 +39,7 @@ public sealed interface TargetChange {
    *
    * @param mode how the heads of a cluster serve it together; empty if one node at a time does
    */
+  @JsonTypeName("create")
   record Create(String target, Optional<TargetMode> mode) implements TargetChange {
     public Create {
       target = IscsiName.of(target);
@@ -59,6 +52,7 @@ public sealed interface TargetChange {
   }
 
   /** The end of a target. */
+  @JsonTypeName("delete")
   record Delete(String target) implements TargetChange {
     public Delete {
       target = IscsiName.of(target);
@@ -78,6 +72,7 @@ public sealed interface TargetChange {
    * @param moved the disks were another node's LUN, and have come here with all that was reserved
    * @param copy the disks are a copy of another LUN's
    */
+  @JsonTypeName("map")
   record Map(
       String target,
       String array,
@@ -170,6 +165,7 @@ public sealed interface TargetChange {
   }
 
   /** A LUN is taken away. */
+  @JsonTypeName("unmap")
   record Unmap(String target, int lun) implements TargetChange {
     public Unmap {
       target = IscsiName.of(target);
@@ -183,6 +179,7 @@ public sealed interface TargetChange {
    * @param chap what it has to prove
    * @param mutual what the target proves to it
    */
+  @JsonTypeName("allow")
   record Allow(
       String target,
       String initiator,
@@ -204,6 +201,7 @@ public sealed interface TargetChange {
   }
 
   /** An initiator may not log in any longer. */
+  @JsonTypeName("deny")
   record Deny(String target, String initiator) implements TargetChange {
     public Deny {
       target = IscsiName.of(target);

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.control;
 
-import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.JsonTypeName;
 import tools.jackson.databind.JsonNode;
 
 /**
@@ -9,17 +9,14 @@ import tools.jackson.databind.JsonNode;
  * JSON. Empty lines in between only show that the node lives.
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "reply")
-@JsonSubTypes({
-  @JsonSubTypes.Type(value = NodeReply.Progress.class, name = "progress"),
-  @JsonSubTypes.Type(value = NodeReply.Done.class, name = "done"),
-  @JsonSubTypes.Type(value = NodeReply.Failed.class, name = "failed")
-})
 sealed interface NodeReply {
 
   /** How far it came, or an event. */
+  @JsonTypeName("progress")
   record Progress(JsonNode value) implements NodeReply {}
 
   /** It was done. */
+  @JsonTypeName("done")
   record Done(JsonNode value) implements NodeReply {}
 
   /**
@@ -27,5 +24,6 @@ sealed interface NodeReply {
    *
    * @param exit the exit code for the command
    */
+  @JsonTypeName("failed")
   record Failed(String message, int exit) implements NodeReply {}
 }

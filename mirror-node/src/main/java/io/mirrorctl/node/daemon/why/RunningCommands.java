@@ -5,7 +5,6 @@ import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
 import java.util.StringJoiner;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import tools.jackson.databind.JsonNode;
@@ -16,25 +15,6 @@ import tools.jackson.databind.JsonNode;
  * <p>Threading: any thread.
  */
 public final class RunningCommands {
-  /** Requests that only look, or wait because that is what was asked for. */
-  private static final Set<String> LOOKS =
-      Set.of(
-          "config",
-          "detail",
-          "status",
-          "members",
-          "fencing",
-          "quorum",
-          "locks",
-          "why",
-          "problems",
-          "risks",
-          "monitor",
-          "wait",
-          "dry-run",
-          "targets",
-          "disk-io");
-
   private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
   private final Env env;
 
@@ -74,7 +54,7 @@ public final class RunningCommands {
       }
     }
     var one = new Running(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
-    if (!LOOKS.contains(word)) {
+    if (!(request instanceof NodeRequest.Query)) {
       running.add(one);
     }
     return one;
