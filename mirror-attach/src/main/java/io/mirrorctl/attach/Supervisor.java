@@ -3,9 +3,9 @@ package io.mirrorctl.attach;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.attach.worker.ControlChannel;
 import io.mirrorctl.attach.worker.KernelFile;
-import io.mirrorctl.attach.worker.RetryDelays;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import java.io.Closeable;
@@ -30,7 +30,8 @@ import org.jspecify.annotations.Nullable;
 final class Supervisor implements Closeable {
   private static final System.Logger LOG = System.getLogger(Supervisor.class.getName());
 
-  private static final Duration MAX_RESTART_DELAY = Duration.ofSeconds(2);
+  private static final Backoff RESTART_BACKOFF =
+      new Backoff(Duration.ofMillis(50), Duration.ofSeconds(2));
 
   /** A worker that has run for this long is restarted without a delay. */
   private static final long STABLE_MILLIS = 2_000;
@@ -105,7 +106,7 @@ final class Supervisor implements Closeable {
   }
 
   private void supervise() {
-    var backoff = new RetryDelays(MAX_RESTART_DELAY);
+    Duration delay = Duration.ZERO;
     try {
       while (!finished.isDone()) {
         long start = env.millis();
@@ -115,13 +116,13 @@ final class Supervisor implements Closeable {
           return;
         }
         if (env.millis() - start >= STABLE_MILLIS) {
-          backoff.reset();
+          delay = Duration.ZERO;
         }
         if (status != 0 && !finished.isDone()) {
           state.restarting(
               "the worker process exited with status %d and is being restarted".formatted(status));
         }
-        replaceWorker(backoff);
+        delay = replaceWorker(delay);
       }
     } catch (InterruptedException | RuntimeException | Error e) {
       finished.complete(false);
@@ -131,17 +132,24 @@ final class Supervisor implements Closeable {
     }
   }
 
-  /** Tries the last worker's version and the installed version alternately until one starts. */
-  private void replaceWorker(RetryDelays backoff) throws InterruptedException {
+  /**
+   * Tries the last worker's version and the installed version alternately until one starts.
+   *
+   * @return the delay before the next restart
+   */
+  private Duration replaceWorker(Duration firstDelay) throws InterruptedException {
+    Duration delay = firstDelay;
     for (boolean installed = false;
-        !promoteStandby() && !Await.ends(finished, backoff.next());
+        !promoteStandby() && !Await.ends(finished, delay);
         installed = !installed) {
+      delay = RESTART_BACKOFF.after(delay);
       try {
         prepareStandby(installed ? WorkerProcess.installedCommand(socket) : current.command());
       } catch (IOException | OutOfMemoryError e) {
         state.restarting("the worker process does not start: " + e.getMessage());
       }
     }
+    return delay;
   }
 
   private synchronized void prepareStandby(List<String> command) throws IOException {

@@ -1,6 +1,7 @@
 package io.mirrorctl.attach.worker;
 
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.nbd.AttachLock;
@@ -24,7 +25,7 @@ import java.util.function.Consumer;
  * <p>Threading: one search at a time.
  */
 public final class NodeSearch {
-  private static final Duration MAX_DELAY = Duration.ofMillis(500);
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofMillis(500));
 
   /** The backoff continues across connections that are lost sooner than this. */
   private static final long STABLE_MILLIS = 5_000;
@@ -36,7 +37,7 @@ public final class NodeSearch {
   private final NbdClientConfig client;
   private final Env env;
   private final SameArray array = new SameArray();
-  private final RetryDelays backoff = new RetryDelays(MAX_DELAY);
+  private Duration delay = Duration.ZERO;
   private long foundMillis;
 
   NodeSearch(WorkerConfig config, Env env) throws IOException {
@@ -66,7 +67,7 @@ public final class NodeSearch {
     while (errors.size() < nodes.size()) {
       NodeProbes.Result probe = probes.next();
       if (errors.containsKey(probe.node())) {
-        env.sleep(MAX_DELAY);
+        env.sleep(BACKOFF.max());
         continue;
       }
       try {
@@ -95,11 +96,12 @@ public final class NodeSearch {
   Found<NbdPipeline> reattach(int first, long deviceBytes, Consumer<String> obstacles)
       throws IOException, InterruptedException {
     if (env.millis() - foundMillis >= STABLE_MILLIS) {
-      backoff.reset();
+      delay = Duration.ZERO;
     }
     var probes = new NodeProbes(config.nodes().size(), first, this::sizeAt, env);
     while (true) {
-      env.sleep(backoff.next());
+      env.sleep(delay);
+      delay = BACKOFF.after(delay);
       NodeProbes.Result probe = probes.next();
       try {
         probe.check();

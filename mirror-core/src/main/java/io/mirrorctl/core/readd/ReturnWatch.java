@@ -1,5 +1,6 @@
 package io.mirrorctl.core.readd;
 
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import java.time.Duration;
 import java.util.Optional;
@@ -17,10 +18,11 @@ public final class ReturnWatch {
   /** The probe interval for a disk that is stable but cannot be re-added yet. */
   private static final long RECHECK_MILLIS = 10_000;
 
-  private static final long MAX_RETRY_MILLIS = 60_000;
+  private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
   /** A full disk is retried more often, because nothing signals that space was freed. */
-  private static final long MAX_SPACE_RETRY_MILLIS = 10_000;
+  private static final Backoff NO_SPACE_BACKOFF =
+      new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
   private final DiskLocator locator;
   private final Env env;
@@ -29,7 +31,7 @@ public final class ReturnWatch {
   private long foundAt;
   private long probedAt;
   private long confirmedAt;
-  private long retryMillis;
+  private Duration retryDelay = Duration.ZERO;
   private long attemptedAt;
 
   public ReturnWatch(DiskLocator locator, Env env) {
@@ -82,16 +84,12 @@ public final class ReturnWatch {
 
   /** Whether the backoff after the last attempt has elapsed. */
   public boolean isAttemptDue() {
-    return retryMillis == 0 || env.millis() - attemptedAt >= retryMillis;
+    return retryDelay.isZero() || env.millis() - attemptedAt >= retryDelay.toMillis();
   }
 
   /** Doubles the time until the next attempt. */
   public void backOff(FailureCause cause) {
     attemptedAt = env.millis();
-    retryMillis =
-        Math.clamp(
-            2 * retryMillis,
-            1000,
-            cause == FailureCause.NO_SPACE ? MAX_SPACE_RETRY_MILLIS : MAX_RETRY_MILLIS);
+    retryDelay = (cause == FailureCause.NO_SPACE ? NO_SPACE_BACKOFF : BACKOFF).after(retryDelay);
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.time.Duration;
@@ -16,7 +17,9 @@ import java.util.concurrent.Future;
  * <p>Threading: any thread.
  */
 final class Probes {
-  private static final long FIRST_PAUSE_MILLIS = 100;
+
+  /** The time limit of a probe normally ends the retries before the longest delay is reached. */
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
 
   private final Duration limit;
   private final Env env;
@@ -54,24 +57,24 @@ final class Probes {
   }
 
   private Reach tryUntil(long end, ArrayControl array, int number) {
-    long pause = FIRST_PAUSE_MILLIS;
+    Duration pause = BACKOFF.first();
     while (true) {
       try {
         array.probe(number);
-        return new Reach.Reached(pause == FIRST_PAUSE_MILLIS);
+        return new Reach.Reached(pause.equals(BACKOFF.first()));
       } catch (IOException e) {
         boolean failedForAll = !array.receiving().contains(number);
-        if (failedForAll || env.millis() + pause >= end || !rests(pause)) {
+        if (failedForAll || env.millis() + pause.toMillis() >= end || !rests(pause)) {
           return new Reach.Failed(e.getMessage());
         }
-        pause *= 2;
+        pause = BACKOFF.after(pause);
       }
     }
   }
 
-  private boolean rests(long millis) {
+  private boolean rests(Duration pause) {
     try {
-      env.sleep(Duration.ofMillis(millis));
+      env.sleep(pause);
       return true;
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();

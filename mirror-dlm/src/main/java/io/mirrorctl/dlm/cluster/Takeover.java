@@ -3,17 +3,18 @@ package io.mirrorctl.dlm.cluster;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import org.slf4j.Logger;
@@ -29,9 +30,7 @@ final class Takeover {
   private static final Logger LOG = LoggerFactory.getLogger(Takeover.class);
 
   /** A disk that fails just then is out of the array by the next attempt: clients wait for that. */
-  private static final long FIRST_PAUSE_MILLIS = 50;
-
-  private static final long LONGEST_PAUSE_MILLIS = 1000;
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
   private final Lockspace lockspace;
   private final Slots slots;
@@ -45,7 +44,7 @@ final class Takeover {
   private final AtomicBoolean due = new AtomicBoolean();
   private final ReentrantLock lock = new ReentrantLock();
   private boolean stopped;
-  private long pauseMillis = FIRST_PAUSE_MILLIS;
+  private Duration pause = BACKOFF.first();
 
   /** Why the last attempt did not succeed. */
   private volatile Optional<String> trouble = Optional.empty();
@@ -112,7 +111,7 @@ final class Takeover {
           changes.settleIfInterrupted(held);
           adoptAll(array.get());
           trouble = Optional.empty();
-          pauseMillis = FIRST_PAUSE_MILLIS;
+          pause = BACKOFF.first();
         }
       } catch (IOException e) {
         if (inbox.control().isPresent()) {
@@ -132,8 +131,8 @@ final class Takeover {
       LOG.warn("{}: a takeover is tried again: {}", lockspace.name(), why.orElse("it failed"));
     }
     trouble = why;
-    Future<?> _ = env.timer().schedule(this::start, pauseMillis, TimeUnit.MILLISECONDS);
-    pauseMillis = Math.min(2 * pauseMillis, LONGEST_PAUSE_MILLIS);
+    Future<?> _ = env.after(pause, this::start);
+    pause = BACKOFF.after(pause);
   }
 
   private void adoptAll(ArrayControl array) throws IOException {

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.cluster;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Diagnostics;
@@ -29,10 +30,9 @@ import java.util.function.Consumer;
  */
 final class Incarnations {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
-  private static final long FIRST_PAUSE_MILLIS = 500;
 
-  /** Well within the time that the others give a node to come back before they fence it. */
-  private static final long LONGEST_PAUSE_MILLIS = 5_000;
+  /** The limit is well within the grace period after which the other nodes fence this one. */
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /** A new incarnation, member of the cluster. */
   record Joined(ClusterNode node, Life life) {}
@@ -91,11 +91,11 @@ final class Incarnations {
    * @param lost whether the arbiter is to be asked first, as an arbitration went against this node
    */
   Optional<Joined> next(boolean lost, CompletableFuture<?> end) {
-    long pause = FIRST_PAUSE_MILLIS;
+    Duration pause = BACKOFF.first();
     mayReturn = !lost;
     String logged = "";
-    while (!rests(pause, end)) {
-      pause = Math.min(2 * pause, LONGEST_PAUSE_MILLIS);
+    while (!rests(pause.toMillis(), end)) {
+      pause = BACKOFF.after(pause);
       try {
         if (!mayReturn) {
           entry.askToReturn(end::isDone);

@@ -1,7 +1,7 @@
 package io.mirrorctl.ha.link;
 
-import com.google.common.collect.Comparators;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
@@ -52,8 +52,7 @@ public final class Interlink implements Closeable {
   /** Counts peers of any identity; each has to complete the handshake in time. */
   private static final int MOST_VISITORS = 16;
 
-  private static final Duration FIRST_PAUSE = Duration.ofMillis(100);
-  private static final Duration LONGEST_PAUSE = Duration.ofSeconds(5);
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofSeconds(5));
 
   private static final Duration GOODBYE = Duration.ofSeconds(1);
   private static final Duration END = Duration.ofSeconds(4);
@@ -184,16 +183,16 @@ public final class Interlink implements Closeable {
   // ---- connecting
 
   private void connectAgainAndAgain() {
-    Duration pause = FIRST_PAUSE;
+    Duration pause = BACKOFF.first();
     try {
       while (!closed) {
         Optional<LinkPeer> other = view.other();
         boolean isOurs = other.isPresent() && view.self().node() < other.get().node();
         if (!isOurs || connect(other.get())) {
-          pause = FIRST_PAUSE;
+          pause = BACKOFF.first();
         }
         boolean _ = await(() -> closed, pause);
-        pause = Comparators.min(pause.multipliedBy(2), LONGEST_PAUSE);
+        pause = BACKOFF.after(pause);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();

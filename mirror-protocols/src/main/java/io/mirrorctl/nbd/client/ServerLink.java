@@ -325,7 +325,7 @@ final class ServerLink {
     Thread thread = Thread.currentThread();
     String idleName = thread.getName();
     thread.setName("nbd-keeper " + name);
-    var backoff = new Backoff(env.random());
+    var backoff = new ReconnectDelay(env.random());
     try {
       ClientSession present = first;
       while (present != null) {
@@ -383,7 +383,7 @@ final class ServerLink {
   }
 
   /** Finds the server again; null if the device was closed instead. */
-  private ClientSession reconnect(Backoff backoff) {
+  private ClientSession reconnect(ReconnectDelay backoff) {
     while (pause(backoff.pauseNanos())) {
       Deadline full = setup.connectDeadline();
       Deadline deadline = full.orEarlier(retryDeadline(full));

@@ -4,6 +4,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.SessionId;
 import java.lang.System.Logger.Level;
@@ -12,7 +13,6 @@ import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
@@ -35,8 +35,8 @@ final class Export {
   /** So long one that is busy may take until it is known whether its client is there. */
   static final Duration LEAVING = Duration.ofSeconds(1);
 
-  private static final long FIRST_PAUSE_NANOS = TimeUnit.MICROSECONDS.toNanos(50);
-  private static final long LONGEST_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(5);
+  private static final Backoff POLLING =
+      new Backoff(Duration.ofNanos(50_000), Duration.ofMillis(5));
 
   private final String name;
   private final BlockDevice device;
@@ -210,7 +210,7 @@ final class Export {
   @Nullable String admit(Session session, long arrival, long nanos) throws InterruptedException {
     Ticker ticker = session.ticker();
     long until = ticker.read() + nanos;
-    long pause = FIRST_PAUSE_NANOS;
+    Duration pause = POLLING.first();
     lock.lock();
     try {
       while (true) {
@@ -228,8 +228,8 @@ final class Export {
         if (ticker.read() - until >= 0) {
           return obstacle;
         }
-        var _ = someEnded.awaitNanos(pause);
-        pause = Math.min(2 * pause, LONGEST_PAUSE_NANOS);
+        var _ = someEnded.awaitNanos(pause.toNanos());
+        pause = POLLING.after(pause);
       }
     } finally {
       lock.unlock();
@@ -259,7 +259,7 @@ final class Export {
     long began = ticker.read();
     List<Session> leaving = leaving(all, began);
     while (!leaving.isEmpty() && ticker.read() - began < limit.toNanos()) {
-      boolean _ = leaving.getFirst().awaitOver(LONGEST_PAUSE_NANOS);
+      boolean _ = leaving.getFirst().awaitOver(POLLING.max().toNanos());
       leaving = leaving(leaving, began);
     }
   }

@@ -143,7 +143,7 @@ class ClientPartsTest {
 
   @Test
   void pausesGrowAndEndWithAGoodConnection() {
-    var backoff = new Backoff(new Random(1));
+    var backoff = new ReconnectDelay(new Random(1));
     assertThat(backoff.pauseNanos()).isZero();
     long most = 0;
     for (int i = 0; i < 100; i++) {

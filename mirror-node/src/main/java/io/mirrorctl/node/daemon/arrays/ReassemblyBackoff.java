@@ -1,11 +1,12 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
+import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
@@ -15,8 +16,7 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: any thread; attempts are made on threads of the environment.
  */
 final class ReassemblyBackoff {
-  private static final long FIRST_PAUSE_MILLIS = 1_000;
-  private static final long LONGEST_PAUSE_MILLIS = 30_000;
+  private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(30));
 
   /** An array that has been back for so long starts again with the first pause. */
   private static final long STEADY_MILLIS = 60_000;
@@ -25,7 +25,7 @@ final class ReassemblyBackoff {
   private final Map<String, Last> last = new ConcurrentHashMap<>();
 
   /** The last attempt to return. */
-  private record Last(long pauseMillis, long atMillis) {}
+  private record Last(Duration pause, long atMillis) {}
 
   ReassemblyBackoff(Env env) {
     this.env = env;
@@ -39,31 +39,26 @@ final class ReassemblyBackoff {
   void lost(String array, BooleanSupplier attempt) {
     Last before = last.get(array);
     boolean soon = before != null && env.millis() - before.atMillis() < STEADY_MILLIS;
-    tryAfter(array, attempt, soon ? longer(before.pauseMillis()) : FIRST_PAUSE_MILLIS);
+    tryAfter(array, attempt, soon ? BACKOFF.after(before.pause()) : BACKOFF.first());
   }
 
-  private static long longer(long pause) {
-    return Math.min(2 * pause, LONGEST_PAUSE_MILLIS);
+  private void tryAfter(String array, BooleanSupplier attempt, Duration pause) {
+    Future<?> _ = env.after(pause, () -> begin(array, attempt, pause));
   }
 
-  private void tryAfter(String array, BooleanSupplier attempt, long pause) {
-    Future<?> _ =
-        env.timer().schedule(() -> begin(array, attempt, pause), pause, TimeUnit.MILLISECONDS);
-  }
-
-  private void begin(String array, BooleanSupplier attempt, long pause) {
+  private void begin(String array, BooleanSupplier attempt, Duration pause) {
     try {
       env.io().execute(() -> tryNow(array, attempt, pause));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      tryAfter(array, attempt, longer(pause));
+      tryAfter(array, attempt, BACKOFF.after(pause));
     }
   }
 
-  private void tryNow(String array, BooleanSupplier attempt, long pause) {
+  private void tryNow(String array, BooleanSupplier attempt, Duration pause) {
     boolean over = attempt.getAsBoolean();
     last.put(array, new Last(pause, env.millis()));
     if (!over) {
-      tryAfter(array, attempt, longer(pause));
+      tryAfter(array, attempt, BACKOFF.after(pause));
     }
   }
 }

@@ -4,6 +4,7 @@ import static java.util.stream.Collectors.toMap;
 
 import com.google.common.base.Strings;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -16,6 +17,7 @@ import io.mirrorctl.node.daemon.disks.LastDisks;
 import io.mirrorctl.node.daemon.disks.ScanDecision;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
@@ -25,7 +27,6 @@ import java.util.OptionalLong;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
@@ -42,13 +43,13 @@ import java.util.stream.Stream;
  */
 public final class Scans {
   private static final System.Logger LOG = System.getLogger(Scans.class.getName());
-  private static final long FIRST_PAUSE_MILLIS = 1_000;
-  private static final long LONGEST_PAUSE_MILLIS = 10_000;
+  private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
   /** For so long after its start the node expects disks to come up. */
   private static final long DISKS_MILLIS = DegradedStarts.GRACE_PERIOD.toMillis();
 
-  private static final long LONGEST_PAUSE_FOR_DISKS_MILLIS = 4_000;
+  private static final Backoff STARTUP_BACKOFF =
+      new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(4));
 
   private final String node;
   private final ScanConfig config;
@@ -119,7 +120,7 @@ public final class Scans {
             missing.put(array.name(), new Missing(reason));
           });
     }
-    tryAfter(FIRST_PAUSE_MILLIS);
+    tryAfter(BACKOFF.first());
   }
 
   /** Assembles additional arrays as if they were configured, and keeps retrying those that fail. */
@@ -169,16 +170,13 @@ public final class Scans {
                 : reason);
   }
 
-  private void tryAfter(long pause) {
+  private void tryAfter(Duration pause) {
     if (!missing.isEmpty()) {
-      Future<?> _ =
-          env.timer()
-              .schedule(
-                  () -> env.ioWhenPossible(() -> tryMissing(pause)), pause, TimeUnit.MILLISECONDS);
+      Future<?> _ = env.after(pause, () -> env.ioWhenPossible(() -> tryMissing(pause)));
     }
   }
 
-  private void tryMissing(long pause) {
+  private void tryMissing(Duration pause) {
     if (arrays.hasEnded()) {
       return;
     }
@@ -201,9 +199,7 @@ public final class Scans {
       return;
     }
     if (!arrays.hasEnded()) {
-      tryAfter(
-          Math.min(
-              2 * pause, expectsDisks() ? LONGEST_PAUSE_FOR_DISKS_MILLIS : LONGEST_PAUSE_MILLIS));
+      tryAfter((expectsDisks() ? STARTUP_BACKOFF : BACKOFF).after(pause));
     }
   }
 

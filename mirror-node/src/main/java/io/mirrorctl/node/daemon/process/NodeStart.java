@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.process;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.answer.CommandException;
@@ -24,9 +25,7 @@ import java.util.function.BooleanSupplier;
 /** Brings a node into its cluster and to serve, and tries again if it is put out meanwhile. */
 final class NodeStart {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
-  private static final long FIRST_PAUSE_MILLIS = 500;
-
-  private static final long LONGEST_PAUSE_MILLIS = 5_000;
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /** A start that is begun then gets into its cluster, or gives up, within another minute. */
   private static final long LAST_TRY_MILLIS = 60_000;
@@ -47,18 +46,18 @@ final class NodeStart {
 
   Node run() throws IOException, InterruptedException {
     long lastTry = env.millis() + LAST_TRY_MILLIS;
-    long pause = FIRST_PAUSE_MILLIS;
+    Duration pause = BACKOFF.first();
     while (true) {
       try {
         return serve(open());
       } catch (PutOutException failure) {
-        if (unwanted.getAsBoolean() || env.millis() + pause > lastTry) {
+        if (unwanted.getAsBoolean() || env.millis() + pause.toMillis() > lastTry) {
           throw ended(failure);
         }
         LOG.log(Level.WARNING, "{0}; node {1} starts again", failure.getMessage(), config.name());
       }
-      env.sleep(Duration.ofMillis(pause));
-      pause = Math.min(2 * pause, LONGEST_PAUSE_MILLIS);
+      env.sleep(pause);
+      pause = BACKOFF.after(pause);
     }
   }
 

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.client;
 
+import io.mirrorctl.core.env.Backoff;
 import java.time.Duration;
-import java.util.concurrent.TimeUnit;
 import java.util.random.RandomGenerator;
 
 /**
@@ -10,17 +10,16 @@ import java.util.random.RandomGenerator;
  *
  * <p>Threading: one thread.
  */
-final class Backoff {
-  private static final long FIRST_MILLIS = 20;
-  private static final long LONGEST_MILLIS = 2_000;
+final class ReconnectDelay {
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(20), Duration.ofSeconds(2));
 
   /** A connection that lasted so long is no sign of trouble by its end. */
   private static final Duration LONG = Duration.ofSeconds(1);
 
   private final RandomGenerator random;
-  private int failures;
+  private Duration delay = Duration.ZERO;
 
-  Backoff(RandomGenerator random) {
+  ReconnectDelay(RandomGenerator random) {
     this.random = random;
   }
 
@@ -31,23 +30,19 @@ final class Backoff {
    */
   void ended(long afterNanos, boolean ofUse) {
     if (afterNanos >= LONG.toNanos()) {
-      failures = 0;
+      delay = Duration.ZERO;
     } else {
-      failures = ofUse ? 1 : failures + 1;
+      delay = ofUse ? BACKOFF.first() : BACKOFF.after(delay);
     }
   }
 
   /** An attempt has failed. */
   void failed() {
-    failures++;
+    delay = BACKOFF.after(delay);
   }
 
   /** The pause before the next attempt. */
   long pauseNanos() {
-    if (failures == 0) {
-      return 0;
-    }
-    long millis = Math.min(FIRST_MILLIS << Math.min(failures - 1, 20), LONGEST_MILLIS);
-    return TimeUnit.MILLISECONDS.toNanos(millis / 2 + random.nextLong(millis / 2 + 1));
+    return Backoff.withJitter(delay, random).toNanos();
   }
 }
