@@ -2,13 +2,14 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.Listener;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
-import java.nio.channels.ClosedChannelException;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
@@ -34,16 +35,13 @@ final class WritebackSocket implements Closeable {
 
   private static final Duration HEARTBEAT = Duration.ofSeconds(1);
 
-  private final ServerSocketChannel listener;
+  private final Listener listener;
   private final Runnable writeback;
   private final Supplier<BooleanSupplier> progress;
   private final Env env;
 
   private WritebackSocket(
-      ServerSocketChannel listener,
-      Runnable writeback,
-      Supplier<BooleanSupplier> progress,
-      Env env) {
+      Listener listener, Runnable writeback, Supplier<BooleanSupplier> progress, Env env) {
     this.listener = listener;
     this.writeback = writeback;
     this.progress = progress;
@@ -67,22 +65,15 @@ final class WritebackSocket implements Closeable {
       listener.close();
       throw new IOException("cannot listen at %s: %s".formatted(path, e.getMessage()), e);
     }
-    var socket = new WritebackSocket(listener, writeback, progress, env);
+    var socket =
+        new WritebackSocket(
+            Listener.of(listener, new Endpoint.Unix(path)), writeback, progress, env);
     env.io().execute(socket::acceptAll);
     return socket;
   }
 
   private void acceptAll() {
-    try {
-      while (true) {
-        SocketChannel server = listener.accept();
-        env.ioWhenPossible(() -> reply(server));
-      }
-    } catch (ClosedChannelException e) {
-      // The array has been detached.
-    } catch (IOException e) {
-      LOG.log(Level.WARNING, "cannot accept writeback requests; detach before a shutdown: {0}", e);
-    }
+    listener.acceptAll("writeback socket", env, server -> env.ioWhenPossible(() -> reply(server)));
   }
 
   private void reply(SocketChannel server) {

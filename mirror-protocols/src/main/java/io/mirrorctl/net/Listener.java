@@ -1,6 +1,7 @@
 package io.mirrorctl.net;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -31,7 +32,8 @@ import org.jspecify.annotations.Nullable;
 public final class Listener implements Closeable {
   private static final System.Logger LOG = System.getLogger(Listener.class.getName());
 
-  private static final Duration ACCEPT_PAUSE = Duration.ofSeconds(1);
+  private static final Backoff ACCEPT_BACKOFF =
+      new Backoff(Duration.ofMillis(100), Duration.ofSeconds(1));
   private static final int BACKLOG = 64;
   private static final int SOCKET_BUFFER = 1 << 20;
 
@@ -51,6 +53,14 @@ public final class Listener implements Closeable {
     this.address = address;
     this.allowed = allowed;
     this.fileKey = fileKey;
+  }
+
+  /**
+   * Wraps a socket that the caller has bound, for servers with their own rules for binding. Closing
+   * the listener closes the socket, but does not remove the file of a Unix socket.
+   */
+  public static Listener of(ServerSocketChannel bound, Endpoint address) {
+    return new Listener(bound, address, List.of(), null);
   }
 
   /**
@@ -160,6 +170,10 @@ public final class Listener implements Closeable {
     return address;
   }
 
+  public boolean isOpen() {
+    return socket.isOpen();
+  }
+
   /** Takes in connections that were accepted. */
   public interface Admission {
     /** The socket is its own from now on, also if this fails. */
@@ -172,6 +186,7 @@ public final class Listener implements Closeable {
    * @param protocol for people
    */
   public void acceptAll(String protocol, Env env, Admission admission) {
+    Duration delay = Duration.ZERO;
     while (socket.isOpen()) {
       try {
         SocketChannel accepted = accept();
@@ -185,14 +200,15 @@ public final class Listener implements Closeable {
               peer(accepted));
           accepted.close();
         }
+        delay = Duration.ZERO;
       } catch (ClosedChannelException e) {
         // this, or the new one at once
       } catch (IOException e) {
         LOG.log(Level.WARNING, "{0} {1}: cannot accept: {2}", protocol, address, e.toString());
-        pause(env);
+        delay = backOff(env, delay);
       } catch (RuntimeException | Error e) {
         LOG.log(Level.ERROR, protocol + " " + address, e);
-        pause(env);
+        delay = backOff(env, delay);
       }
     }
   }
@@ -203,12 +219,15 @@ public final class Listener implements Closeable {
         || allowed.stream().anyMatch(range -> range.contains(peer.getAddress()));
   }
 
-  private static void pause(Env env) {
+  /** Waits after a failure, and returns the delay that it used. */
+  private static Duration backOff(Env env, Duration previous) {
+    Duration delay = ACCEPT_BACKOFF.after(previous);
     try {
-      env.sleep(ACCEPT_PAUSE);
+      env.sleep(delay);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
+    return delay;
   }
 
   /** Waits for the next connection. */

@@ -7,7 +7,6 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.channels.SocketChannel;
-import java.time.Duration;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -21,8 +20,6 @@ public final class ControlServer implements Closeable {
 
   /** How many excess clients at a time get a refusal; others are just disconnected. */
   private static final int MOST_TURNED_AWAY = 16;
-
-  private static final Duration ACCEPT_PAUSE = Duration.ofMillis(100);
 
   private final ControlSocket socket;
   private final Service service;
@@ -60,29 +57,7 @@ public final class ControlServer implements Closeable {
   }
 
   public void start() {
-    env.io().execute(this::acceptAll);
-  }
-
-  private void acceptAll() {
-    while (!closed) {
-      try {
-        admit(socket.accept());
-      } catch (IOException | RuntimeException | OutOfMemoryError e) {
-        if (!closed) {
-          LOG.log(Level.WARNING, "control socket: {0}", e.toString());
-          pause();
-        }
-      }
-    }
-  }
-
-  private void pause() {
-    try {
-      env.sleep(ACCEPT_PAUSE);
-    } catch (InterruptedException e) {
-      closed = true;
-      Thread.currentThread().interrupt();
-    }
+    env.io().execute(() -> socket.acceptAll(env, this::admit));
   }
 
   private void admit(SocketChannel client) throws IOException {

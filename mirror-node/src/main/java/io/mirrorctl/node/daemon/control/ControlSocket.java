@@ -4,6 +4,9 @@ import static com.google.common.base.Strings.isNullOrEmpty;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.Listener;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.Failure;
@@ -41,12 +44,12 @@ public final class ControlSocket implements Closeable {
 
   private final Path path;
   private final LockFile lock;
-  private final ServerSocketChannel channel;
+  private final Listener listener;
 
   private ControlSocket(Path path, LockFile lock, ServerSocketChannel channel) {
     this.path = path;
     this.lock = lock;
-    this.channel = channel;
+    this.listener = Listener.of(channel, new Endpoint.Unix(path));
   }
 
   /**
@@ -187,9 +190,9 @@ public final class ControlSocket implements Closeable {
     return path;
   }
 
-  /** The next client. */
-  SocketChannel accept() throws IOException {
-    return channel.accept();
+  /** Accepts clients until {@link #stopListening} is called. */
+  void acceptAll(Env env, Listener.Admission admission) {
+    listener.acceptAll("control socket", env, admission);
   }
 
   /**
@@ -201,14 +204,14 @@ public final class ControlSocket implements Closeable {
     return user.equals(Files.getOwner(path)) || user.getName().equals("root");
   }
 
-  /** Ends {@link #accept}; the path stays taken until {@link #close}. */
+  /** Ends {@link #acceptAll}; the path stays taken until {@link #close}. */
   void stopListening() throws IOException {
-    channel.close();
+    listener.close();
   }
 
   @Override
   public void close() throws IOException {
-    channel.close();
+    listener.close();
     Files.deleteIfExists(path);
     lock.close();
   }

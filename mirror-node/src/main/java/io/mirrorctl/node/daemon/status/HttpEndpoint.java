@@ -5,6 +5,8 @@ import static java.util.stream.Collectors.joining;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.Listener;
 import io.mirrorctl.node.answer.PlainText;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
@@ -17,9 +19,8 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
-import java.net.ServerSocket;
-import java.net.Socket;
-import java.time.Duration;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -49,13 +50,12 @@ public final class HttpEndpoint implements Closeable {
   private static final System.Logger LOG = System.getLogger(HttpEndpoint.class.getName());
   private static final int BACKLOG = 64;
   private static final Page NOT_HERE = Page.text(404, "there are /metrics, /health and /ready");
-  private static final Duration ACCEPT_PAUSE = Duration.ofMillis(100);
 
   /** For so long each client keeps its place: its request may be on the way. */
   private static final long UNDISTURBED_MILLIS = 100;
 
   private final HttpAddress address;
-  private final ServerSocket listener;
+  private final Listener listener;
   private volatile Source source;
   private final Env env;
 
@@ -82,7 +82,7 @@ public final class HttpEndpoint implements Closeable {
     }
   }
 
-  private HttpEndpoint(HttpAddress address, ServerSocket listener, Source source, Env env) {
+  private HttpEndpoint(HttpAddress address, Listener listener, Source source, Env env) {
     this.address = address;
     this.listener = listener;
     this.source = source;
@@ -91,20 +91,21 @@ public final class HttpEndpoint implements Closeable {
 
   /** Serves when this returns. */
   public static HttpEndpoint start(HttpAddress address, Source source, Env env) throws IOException {
-    var listener = new ServerSocket();
+    ServerSocketChannel socket = ServerSocketChannel.open();
     try {
-      listener.bind(
+      socket.bind(
           new InetSocketAddress(InetAddress.getByName(address.host()), address.port()), BACKLOG);
     } catch (IOException e) {
-      listener.close();
+      socket.close();
       throw new IOException(
           "cannot listen on %s for HTTP: %s; give another address with --http"
               .formatted(address, e.getMessage()),
           e);
     }
-    var taken = new HttpAddress(address.host(), listener.getLocalPort());
+    var taken = new HttpAddress(address.host(), socket.socket().getLocalPort());
+    Listener listener = Listener.of(socket, new Endpoint.Tcp(taken.host(), taken.port()));
     var endpoint = new HttpEndpoint(taken, listener, source, env);
-    env.io().execute(endpoint::acceptAll);
+    env.io().execute(() -> listener.acceptAll("http", env, endpoint::admit));
     return endpoint;
   }
 
@@ -118,29 +119,8 @@ public final class HttpEndpoint implements Closeable {
     return address;
   }
 
-  private void acceptAll() {
-    while (!listener.isClosed()) {
-      try {
-        admit(listener.accept());
-      } catch (IOException | RuntimeException | OutOfMemoryError e) {
-        if (!listener.isClosed()) {
-          LOG.log(Level.WARNING, "http {0}: cannot accept: {1}", address, e.toString());
-          pause();
-        }
-      }
-    }
-  }
-
-  private void pause() {
-    try {
-      env.sleep(ACCEPT_PAUSE);
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-    }
-  }
-
-  private void admit(Socket socket) {
-    var connection = new HttpConnection(socket, env);
+  private void admit(SocketChannel socket) {
+    var connection = new HttpConnection(socket.socket(), env);
     lock.lock();
     try {
       makeRoom();
@@ -166,14 +146,14 @@ public final class HttpEndpoint implements Closeable {
       ended(connection);
       throw e;
     }
-    if (listener.isClosed()) {
+    if (!listener.isOpen()) {
       connection.close();
     }
   }
 
   @GuardedBy("lock")
   private void makeRoom() throws InterruptedException {
-    while (connections.size() >= MOST_CONNECTIONS && !listener.isClosed()) {
+    while (connections.size() >= MOST_CONNECTIONS && listener.isOpen()) {
       long now = env.millis();
       Optional<HttpConnection> oldest =
           connections.stream()
