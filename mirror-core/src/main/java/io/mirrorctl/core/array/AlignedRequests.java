@@ -24,12 +24,11 @@ final class AlignedRequests {
 
   private final ArrayData data;
   private final RangeLock ranges;
-  private final AlignedBuffers buffers;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
 
-  AlignedRequests(ArrayParts parts, ArrayData data) {
+  AlignedRequests(RangeLock ranges, ArrayData data) {
     this.data = data;
-    this.ranges = parts.ranges();
-    this.buffers = parts.buffers();
+    this.ranges = ranges;
   }
 
   void read(long offset, ByteBuffer into) throws IOException {
@@ -38,7 +37,7 @@ final class AlignedRequests {
       read(offset, into, false);
       return;
     }
-    try (var hold = ranges.acquire(data.checksums().toHold(offset, into.remaining()))) {
+    try (var hold = ranges.acquire(data.verifier().toHold(offset, into.remaining()))) {
       if (data.isAligned(offset, into.remaining())) {
         data.read(offset, into, hold);
       } else {
@@ -52,7 +51,7 @@ final class AlignedRequests {
       data.read(offset, into, rangeHeld);
       return;
     }
-    ArrayData.inPieces(
+    Pieces.forEach(
         offset,
         offset + into.remaining(),
         COPIED_BYTES,
@@ -85,7 +84,7 @@ final class AlignedRequests {
       return;
     }
     int start = from.position();
-    ArrayData.inPieces(
+    Pieces.forEach(
         offset,
         offset + length,
         COPIED_BYTES,

@@ -215,7 +215,7 @@ public final class ArrayCreation {
             .addAll(request.spares())
             .build();
     for (BlockDevice disk : disks) {
-      checkLogicalBlockSize(disk, request.logicalBlockSize());
+      DiskFit.checkLogicalBlockSize(disk, request.logicalBlockSize());
       checkEmpty(disk, request.force());
       ClaimGuard.check(disk, env);
     }
@@ -252,25 +252,6 @@ public final class ArrayCreation {
               .formatted(most >> 10));
     }
     return wanted / SectorRange.SECTOR_BYTES;
-  }
-
-  /** Refuses logical blocks that are smaller than a disk's sectors: Linux would enlarge them. */
-  static void checkLogicalBlockSize(BlockDevice disk, int bytes) throws ArrayException {
-    if (!Superblock.isLogicalBlockSize(bytes)) {
-      throw ArrayException.failed(
-          "logical blocks of %d bytes: 512, 1024, 2048 or 4096 are possible".formatted(bytes));
-    }
-    int sector = disk.blockSizes().minimum();
-    if (sector > LargestSector.MOST_BYTES) {
-      throw ArrayException.failed(
-          "%s has sectors of %d bytes, which md metadata does not support; use a disk with sectors of at most %d bytes"
-              .formatted(disk.name(), sector, LargestSector.MOST_BYTES));
-    }
-    if (bytes != 0 && bytes < sector) {
-      throw ArrayException.failed(
-          "%s has sectors of %d bytes, so logical blocks of %d are too small; take %d"
-              .formatted(disk.name(), sector, bytes, sector));
-    }
   }
 
   private static void checkName(String what, String name, int most) throws ArrayException {

@@ -16,9 +16,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.LongAdder;
-import java.util.function.Supplier;
 
 /**
  * What happens to a client's request. A write takes its place among overlapping ones, has its bits
@@ -39,11 +37,11 @@ final class ArrayData {
   private final RangeLock ranges;
   private final MemberWrites writes;
   private final ReadRepair repair;
-  private final ChecksumRequests checksums;
+  private final DataVerifier verifier;
   private final ReaderChoice readers;
-  private final ClientGuard guard;
-  private final MisreadDetector misreads;
-  private final VerifiedExtents extents;
+  private final ResyncGuard guard;
+  private final MisreadCheck misreads;
+  private final ExtentReader extents;
   private final WriteIntentBitmap bitmap;
   private final LargestSector unit;
   private final CountedWrite.Account account;
@@ -54,31 +52,33 @@ final class ArrayData {
   /** Bytes that clients have of the array, if that is not all; see {@link AtomicWrites}. */
   private volatile long clientBytes = Long.MAX_VALUE;
 
-  ArrayData(ArrayParts parts, ReadRepair repair, Checksums checksums) {
-    this.members = parts.members();
-    this.gate = parts.gate();
-    this.ranges = parts.ranges();
-    this.writes = parts.writes();
+  ArrayData(
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      LargestSector unit,
+      CountedWrite.Account account,
+      ReaderChoice readers,
+      ReadRepair repair,
+      DataVerifier verifier,
+      ResyncGuard guard,
+      MisreadCheck misreads,
+      ExtentReader extents) {
+    this.members = members;
+    this.gate = gate;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.unit = unit;
+    this.account = account;
+    this.readers = readers;
     this.repair = repair;
-    this.checksums = new ChecksumRequests(parts, checksums);
-    this.readers = new ReaderChoice(parts);
-    this.bitmap = parts.bitmap();
-    this.unit = parts.unit();
-    Supplier<Optional<KeptChecksums>> unshared =
-        parts.isShared() ? Optional::empty : checksums::kept;
-    this.guard =
-        new ClientGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
-    this.misreads = new MisreadDetector(unshared, this.checksums, checksums.wrongData());
-    this.extents = new VerifiedExtents(members, gate, checksums::kept, parts.isShared());
-    this.account =
-        new CountedWrite.Account(
-            new AtomicLong(),
-            parts.syncGate()::wake,
-            parts.events(),
-            range -> {
-              misreads.written(range);
-              checksums.damage().rewritten(range);
-            });
+    this.verifier = verifier;
+    this.guard = guard;
+    this.misreads = misreads;
+    this.extents = extents;
   }
 
   /** What clients have of the array. */
@@ -110,15 +110,15 @@ final class ArrayData {
     return repair;
   }
 
-  ChecksumRequests checksums() {
-    return checksums;
+  DataVerifier verifier() {
+    return verifier;
   }
 
-  ClientGuard guard() {
+  ResyncGuard guard() {
     return guard;
   }
 
-  MisreadDetector misreads() {
+  MisreadCheck misreads() {
     return misreads;
   }
 
@@ -193,7 +193,7 @@ final class ArrayData {
    * Reads from the members that {@link ReaderChoice} names, or with the help of others, and
    * verifies what it has read.
    *
-   * @param rangeHeld the caller has the {@linkplain ChecksumRequests#toHold range} already
+   * @param rangeHeld the caller has the {@linkplain DataVerifier#toHold range} already
    */
   void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
@@ -207,14 +207,14 @@ final class ArrayData {
         return;
       }
     }
-    try (var _ = rangeHeld ? null : ranges.acquire(checksums.toHold(offset, all.remaining()))) {
+    try (var _ = rangeHeld ? null : ranges.acquire(verifier.toHold(offset, all.remaining()))) {
       var _ = readParts(offset, into.position(all.position()), true);
       guard.reconcile(offset, all);
-      checksums.verify(offset, all, true);
+      verifier.verify(offset, all, true);
     }
   }
 
-  /** See {@link ClientGuard#mayHaveSeenWrite}. */
+  /** See {@link ResyncGuard#mayHaveSeenWrite}. */
   boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
     return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
   }
@@ -223,7 +223,7 @@ final class ArrayData {
   void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
     ByteBuffer all = into.duplicate();
     read(offset, into, true);
-    if (checksums.verifyHeld(hold, offset, all)) {
+    if (verifier.verifyHeld(hold, offset, all)) {
       read(offset, all, true);
     }
   }
@@ -360,7 +360,7 @@ final class ArrayData {
     boolean durable = durability.contains(WriteOption.DURABLE);
     var write = new Legs.Write(offset, from, durable);
     try {
-      change(offset, from.remaining(), durability, checksums.writing(write), write);
+      change(offset, from.remaining(), durability, verifier.writing(write), write);
     } finally {
       write.bytes().unpin();
     }
@@ -379,7 +379,7 @@ final class ArrayData {
     SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
     var write = new Legs.Write(offset, from, durable);
     try {
-      change(range, MemberWrite.Durable.of(durable), checksums.writing(write), write);
+      change(range, MemberWrite.Durable.of(durable), verifier.writing(write), write);
     } finally {
       write.bytes().unpin();
     }
@@ -412,34 +412,20 @@ final class ArrayData {
         .allMatch(leg -> leg.member().device().features().contains(feature));
   }
 
-  interface PieceOperation {
-    void on(long offset, long length) throws IOException;
-  }
-
-  /** Pieces end at multiples of their size. */
-  static void inPieces(long start, long end, long size, PieceOperation operation)
-      throws IOException {
-    for (long at = start; at < end; ) {
-      long pieceEnd = Math.min(end, (at / size + 1) * size);
-      operation.on(at, pieceEnd - at);
-      at = pieceEnd;
-    }
-  }
-
   private interface Zeroing {
     void on(Member member, long offset, long length, Set<WriteOption> options) throws IOException;
   }
 
   private void zero(long start, long end, Set<WriteOption> options, Zeroing how)
       throws IOException {
-    inPieces(
+    Pieces.forEach(
         start,
         end,
         PIECE_BYTES,
         (at, piece) -> {
           SectorRange range = SectorRange.coveringBytes(at, piece);
           try (var _ = ranges.acquire(range)) {
-            Runnable note = checksums.zeroing(range);
+            Runnable note = verifier.zeroing(range);
             change(at, piece, options, note, leg -> how.on(leg.member(), at, piece, options));
           }
         });
@@ -493,7 +479,7 @@ final class ArrayData {
           : Optional.of(
               new CountedWrite(
                   insideArray(offset, length, sizeBytes()),
-                  checksums.writing(write),
+                  verifier.writing(write),
                   bitmap,
                   account));
     } catch (DeviceException e) {

@@ -2,7 +2,6 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.Sets;
 import com.google.common.primitives.Ints;
-import io.mirrorctl.core.array.RedoReplay.CutOffWrite;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
@@ -29,8 +28,8 @@ final class ArrayDevice implements BlockDevice {
   private final ArrayData data;
   private final AlignedRequests requests;
   private final StartedRequests started;
-  private final AtomicWrites atomic;
-  private final List<CutOffWrite> cutOff;
+  private final AtomicWriter atomic;
+  private final List<ReadOverlay> cutOff;
   private final BlockSizes sizes;
   private final boolean readOnly;
 
@@ -39,22 +38,27 @@ final class ArrayDevice implements BlockDevice {
    * @param alignment the alignment in bytes to require in addition, or 1 for none
    */
   ArrayDevice(
-      ArrayParts parts,
+      ArrayAccess access,
+      SectorSize sectorSize,
+      LargestSector unit,
+      ClusterPort cluster,
       ArrayData data,
-      AtomicWrites atomic,
-      List<CutOffWrite> cutOff,
+      AlignedRequests requests,
+      StartedRequests started,
+      AtomicWriter atomic,
+      List<? extends ReadOverlay> cutOff,
       int alignment) {
-    int unit = parts.unit().bytes();
+    int unitBytes = unit.bytes();
     int minimum =
-        Ints.max(alignment, parts.sectorSize().logicalBlockSize(), parts.isShared() ? unit : 1);
-    this.name = parts.name();
+        Ints.max(alignment, sectorSize.logicalBlockSize(), cluster.isShared() ? unitBytes : 1);
+    this.name = access.name();
     this.data = data;
     this.atomic = atomic;
     this.cutOff = List.copyOf(cutOff);
-    this.requests = new AlignedRequests(parts, data);
-    this.started = new StartedRequests(parts, data);
-    this.sizes = new BlockSizes(minimum, Math.max(unit, PREFERRED_BYTES), MAX_REQUEST_BYTES);
-    this.readOnly = parts.isReadOnly();
+    this.requests = requests;
+    this.started = started;
+    this.sizes = new BlockSizes(minimum, Math.max(unitBytes, PREFERRED_BYTES), MAX_REQUEST_BYTES);
+    this.readOnly = access.isReadOnly();
   }
 
   @Override
@@ -98,7 +102,7 @@ final class ArrayDevice implements BlockDevice {
     checkWhole(offset, into.remaining());
     int start = into.position();
     requests.read(offset, into);
-    for (CutOffWrite one : cutOff) {
+    for (ReadOverlay one : cutOff) {
       one.showIn(offset, into.duplicate().flip().position(start));
     }
   }

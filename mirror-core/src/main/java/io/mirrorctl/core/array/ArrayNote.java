@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.NoteArea;
 import io.mirrorctl.core.format.NoteArea.Note;
@@ -15,6 +16,7 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
@@ -30,7 +32,14 @@ import java.util.concurrent.locks.ReentrantLock;
 public final class ArrayNote {
   private static final System.Logger LOG = System.getLogger(ArrayNote.class.getName());
 
-  private final ArrayParts parts;
+  private final ArrayAccess access;
+  private final UUID uuid;
+  private final MemberChanges members;
+  private final MemberWrites writes;
+  private final MetadataAreas areas;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
   private final ReentrantLock writing = new ReentrantLock();
 
   /** Whether anybody on this node has asked for it: else no disk is looked at. */
@@ -38,9 +47,24 @@ public final class ArrayNote {
 
   private final long eventsAtAssembly;
 
-  ArrayNote(ArrayParts parts) {
-    this.parts = parts;
-    this.eventsAtAssembly = parts.members().current().events();
+  ArrayNote(
+      ArrayAccess access,
+      UUID uuid,
+      MemberChanges members,
+      MemberWrites writes,
+      MetadataAreas areas,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env) {
+    this.access = access;
+    this.uuid = uuid;
+    this.members = members;
+    this.writes = writes;
+    this.areas = areas;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.eventsAtAssembly = members.current().events();
   }
 
   /** Whether a program that does not maintain the note has used the array since it was sealed. */
@@ -54,7 +78,7 @@ public final class ArrayNote {
    * replaced.
    */
   public void maintain() throws IOException {
-    if (parts.isReadOnly()) {
+    if (access.isReadOnly()) {
       return;
     }
     writing.lock();
@@ -73,21 +97,21 @@ public final class ArrayNote {
 
   /** Seals the note after the last superblock update of a clean stop. */
   void seal() {
-    if (!used || parts.cluster().isShared()) {
+    if (!used || cluster.isShared()) {
       return;
     }
     writing.lock();
     try {
       Optional<Note> note = newest().note().filter(found -> !isStale(found));
-      MemberSet set = parts.members().current();
+      MemberSet set = members.current();
       for (Leg leg : set.inSync()) {
         Optional<NoteArea> area = area(leg.member());
         if (note.isPresent() && area.isPresent()) {
-          area.get().write(leg.member().device(), parts.uuid(), note.get().withSeal(set.events()));
+          area.get().write(leg.member().device(), uuid, note.get().withSeal(set.events()));
         }
       }
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "{0}: cannot seal the LUN label: {1}", parts.name(), e.getMessage());
+      LOG.log(Level.WARNING, "{0}: cannot seal the LUN label: {1}", access.name(), e.getMessage());
     } finally {
       writing.unlock();
     }
@@ -103,8 +127,8 @@ public final class ArrayNote {
   public Optional<Note> read() throws IOException {
     used = true;
     Newest newest = newest();
-    if (newest.isAnyBehind() && !parts.isReadOnly()) {
-      parts.env().ioWhenPossible(this::repeat);
+    if (newest.isAnyBehind() && !access.isReadOnly()) {
+      env.ioWhenPossible(this::repeat);
     }
     return newest.note();
   }
@@ -118,12 +142,12 @@ public final class ArrayNote {
 
   private Newest newest() throws IOException {
     List<Optional<Note>> all = new ArrayList<>();
-    IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + parts.name());
-    for (Leg leg : parts.members().current().inSync()) {
+    IOException failure = new DeviceException(IoFailure.GONE, "no disk of " + access.name());
+    for (Leg leg : members.current().inSync()) {
       try {
         Optional<NoteArea> area = area(leg.member());
         if (area.isPresent()) {
-          all.add(area.get().read(leg.member().device(), parts.uuid()));
+          all.add(area.get().read(leg.member().device(), uuid));
         } else {
           failure = null;
         }
@@ -164,22 +188,20 @@ public final class ArrayNote {
   }
 
   private boolean hasRoom() {
-    return parts.members().current().receiving().stream()
-        .allMatch(leg -> area(leg.member()).isPresent());
+    return members.current().receiving().stream().allMatch(leg -> area(leg.member()).isPresent());
   }
 
   private void write(Note note) throws IOException {
-    parts
-        .writes()
+    writes
         .write(
             new SectorRange(0, 0),
             MemberWrite.Durable.ITSELF,
             () -> {},
             leg -> {
-              parts.expected().check(leg);
+              expected.check(leg);
               Optional<NoteArea> area = area(leg.member());
               if (area.isPresent()) {
-                area.get().write(leg.member().device(), parts.uuid(), note);
+                area.get().write(leg.member().device(), uuid, note);
               }
             })
         .toAcknowledge();
@@ -189,8 +211,8 @@ public final class ArrayNote {
   void happened(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
-    if (used && isNewDisk && !parts.isReadOnly()) {
-      parts.env().ioWhenPossible(this::repeat);
+    if (used && isNewDisk && !access.isReadOnly()) {
+      env.ioWhenPossible(this::repeat);
     }
   }
 
@@ -205,7 +227,7 @@ public final class ArrayNote {
       LOG.log(
           Level.WARNING,
           "{0}: a new disk lacks the array''s note: {1}",
-          parts.name(),
+          access.name(),
           e.getMessage());
     } finally {
       writing.unlock();
@@ -218,6 +240,6 @@ public final class ArrayNote {
     if (!ClaimArea.fits(member.device())) {
       return Optional.empty();
     }
-    return NoteArea.of(own, parts.slotSectors(own));
+    return NoteArea.of(own, areas.slotSectors(own));
   }
 }

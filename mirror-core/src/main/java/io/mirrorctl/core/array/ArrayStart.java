@@ -1,6 +1,8 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
 import java.time.Instant;
@@ -14,57 +16,72 @@ import java.util.Optional;
  * and this node's slot has the bits of all slots that it answers for.
  */
 final class ArrayStart {
-  private final ArrayParts parts;
+  private final BitmapKind kind;
+  private final ArrayOptions options;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final Env env;
   private final MemberChanges members;
   private final ClusterPort cluster;
   private final Superblocks superblocks;
-  private final Assembly assembly;
 
-  ArrayStart(ArrayParts parts, Assembly assembly) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.cluster = parts.cluster();
-    this.superblocks = parts.superblocks();
-    this.assembly = assembly;
+  ArrayStart(
+      BitmapKind kind,
+      ArrayOptions options,
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      Env env) {
+    this.kind = kind;
+    this.options = options;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
+    this.superblocks = superblocks;
   }
 
-  void run() throws IOException {
-    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, parts.env().wallClock().instant());
-    if (parts.kind() != BitmapKind.NONE) {
-      parts.bitmap().follow(assembly.lastTrace(cluster.slot()), leastTrace);
+  void run(Assembly assembly) throws IOException {
+    long leastTrace = ChronoUnit.MICROS.between(Instant.EPOCH, env.wallClock().instant());
+    if (kind != BitmapKind.NONE) {
+      bitmap.follow(assembly.lastTrace(cluster.slot()), leastTrace);
     }
     boolean saysWritten = assembly.plan().freshest().resyncOffset() == 0;
     superblocks.resyncOffset(0);
     if (assembly.isAnyOlder()) {
       recordFilling();
     }
-    if (parts.options().force()) { // only now: it shows which disks have to be filled
+    if (options.force()) { // only now: it shows which disks have to be filled
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
       }
     }
     if (cluster.otherSlots().isEmpty() || !saysWritten) {
       members.change(set -> set);
-      leaveTraceWithoutBitmap(parts);
+      leaveTraceWithoutBitmap(kind, members);
     }
     Optional<LateEffects> late = cluster.late();
     if (late.filter(LateEffects::metadata).isPresent()) {
       long events = members.current().events(); // no slot shows for sure what was cleared below
-      parts
-          .bitmap()
-          .updateHeader(header ->
-              header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
+      bitmap.updateHeader(header ->
+          header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
     }
-    parts.bitmap().rewriteAll();
+    bitmap.rewriteAll();
     if (late.isPresent()) {
       markLate(late.get());
     }
     if (assembly.isBitmapLost()) {
-      parts.bitmap().updateHeader(header -> header.toBuilder().state(0).build());
+      bitmap.updateHeader(header -> header.toBuilder().state(0).build());
     }
-    assembly.clearAdoptedSlots(parts.writes(), cluster.slot(), leastTrace);
+    assembly.clearAdoptedSlots(writes, cluster.slot(), leastTrace);
     if (!cluster.isShared()) {
-      parts.storage().ownAllSlots();
+      storage.ownAllSlots();
     }
   }
 
@@ -75,7 +92,7 @@ final class ArrayStart {
   private void recordFilling() throws IOException {
     MemberSet set = members.current();
     // an internal bitmap counts only if it has the events of the superblocks, and is written later
-    boolean rises = set.isDegraded() && parts.kind() == BitmapKind.CLUSTERED;
+    boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
     List<Legs.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
     failures.addAll(superblocks.write(set, told, false));
@@ -96,7 +113,7 @@ final class ArrayStart {
             ? List.of(new SectorRange(0, members.current().sizeSectors()))
             : late.data().values().asList();
     for (SectorRange range : needed) {
-      parts.bitmap().markNeeded(range);
+      bitmap.markNeeded(range);
     }
   }
 
@@ -104,9 +121,9 @@ final class ArrayStart {
    * A crash costs a member one rise of events at most. So where no slot has a trace they rise twice
    * when the array starts and stops, and a member that has neither is known to be stale.
    */
-  static void leaveTraceWithoutBitmap(ArrayParts parts) throws IOException {
-    if (parts.kind() == BitmapKind.NONE) {
-      parts.members().change(set -> set);
+  static void leaveTraceWithoutBitmap(BitmapKind kind, MemberChanges members) throws IOException {
+    if (kind == BitmapKind.NONE) {
+      members.change(set -> set);
     }
   }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
@@ -13,29 +14,48 @@ import java.util.OptionalLong;
  * that was asked for.
  */
 final class ArrayStop {
-  private final ArrayParts parts;
-  private final ArrayRedo redo;
-  private final Checksums checksums;
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final RedoReservation redo;
+  private final ArrayChecksums checksums;
   private final MemberChanges members;
   private final ClusterPort cluster;
   private final ArrayData data;
   private final Superblocks superblocks;
   private volatile Optional<BitmapChange> change = Optional.empty();
-  private volatile Optional<SectorSize> sectorSize = Optional.empty();
+  private volatile Optional<SectorSize> nextSectorSize = Optional.empty();
 
-  ArrayStop(ArrayParts parts, ArrayData data, ArrayRedo redo, Checksums checksums) {
-    this.parts = parts;
+  ArrayStop(
+      ArrayAccess access,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      ArrayData data,
+      RedoReservation redo,
+      ArrayChecksums checksums) {
+    this.access = access;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.writes = writes;
+    this.bitmap = bitmap;
     this.redo = redo;
     this.checksums = checksums;
-    this.members = parts.members();
-    this.cluster = parts.cluster();
+    this.members = members;
+    this.cluster = cluster;
     this.data = data;
-    this.superblocks = parts.superblocks();
+    this.superblocks = superblocks;
   }
 
   /** With the last change the array gets this bitmap. */
   void changeBitmap(NextBitmap next) throws IOException {
-    if (parts.kind() != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
+    if (kind != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
       throw ArrayException.failed("the bitmap it has goes first");
     }
     change = Optional.of(planBitmap(next));
@@ -54,30 +74,29 @@ final class ArrayStop {
             .mapToInt(ArrayStop::sectorBytes)
             .reduce(SectorRange.SECTOR_BYTES, Math::max);
     // Clearing md's field returns to the sectors of the members, but never enlarges the array's.
-    sectorSize =
-        Optional.of(SectorSize.of(bytes, Math.min(memberBytes, parts.sectorSize().bytes())));
+    nextSectorSize = Optional.of(SectorSize.of(bytes, Math.min(memberBytes, sectorSize.bytes())));
   }
 
   /** See {@link MirrorArray#changeSectorSizeAtStop}. */
   void changeSectorSize(int bytes) throws IOException {
     checkSectorSize(bytes);
-    sectorSize = Optional.of(SectorSize.of(usesMdField() ? bytes : 0, bytes));
+    nextSectorSize = Optional.of(SectorSize.of(usesMdField() ? bytes : 0, bytes));
   }
 
   /** See {@link MirrorArray#checkSectorSize}. */
   void checkSectorSize(int bytes) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
       throw ArrayException.failed(
           "the sector size must be 512, 1024, 2048 or 4096 bytes, not " + bytes);
     }
-    if (usesMdField() || parts.kind() == BitmapKind.CLUSTERED) {
+    if (usesMdField() || kind == BitmapKind.CLUSTERED) {
       checkLogicalBlockSize(bytes);
     }
   }
 
   private boolean usesMdField() {
-    return parts.sectorSize().source() == SectorSize.Source.MD_FIELD;
+    return sectorSize.source() == SectorSize.Source.MD_FIELD;
   }
 
   private static int sectorBytes(Leg leg) {
@@ -86,7 +105,7 @@ final class ArrayStop {
 
   /** Smaller sectors are emulated by read-modify-write, which is safe only on a single node. */
   private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
-    int bytes = parts.sectorSize().bytes();
+    int bytes = sectorSize.bytes();
     for (Leg leg : set.legs()) {
       if (sectorBytes(leg) > bytes) {
         throw ArrayException.refused(
@@ -98,17 +117,17 @@ final class ArrayStop {
 
   /** Throws if the array could not have blocks of this size. */
   void checkLogicalBlockSize(int bytes) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     for (Leg leg : members.current().notFaulty()) {
-      ArrayCreation.checkLogicalBlockSize(leg.member().device(), bytes);
+      DiskFit.checkLogicalBlockSize(leg.member().device(), bytes);
     }
   }
 
   private BitmapChange planBitmap(NextBitmap next) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     checksums.checkNone();
     MemberSet set = members.current();
-    if (parts.bitmap().neededChunks() > 0 || !set.recovering().isEmpty()) {
+    if (bitmap.neededChunks() > 0 || !set.recovering().isEmpty()) {
       throw ArrayException.failed(
           "data is being copied between its members; wait until it is done");
     }
@@ -126,13 +145,13 @@ final class ArrayStop {
     redo.tidy();
     checksums.work().stop();
     checksums.damage().close();
-    parts.writes().flushReceivers();
+    writes.flushReceivers();
     members.awaitSettled();
-    parts.bitmap().flushClean();
+    bitmap.flushClean();
     if (cluster.isShared()) {
       members.change(this::asLastLeft, () -> !cluster.otherSlots().isEmpty());
     } else {
-      ArrayStart.leaveTraceWithoutBitmap(parts);
+      ArrayStart.leaveTraceWithoutBitmap(kind, members);
       members.change(this::asLast);
     }
   }
@@ -140,7 +159,7 @@ final class ArrayStop {
   private MemberSet asLast(MemberSet set) {
     superblocks.resyncOffset(offsetAtStop());
     change.ifPresent(superblocks::changeBitmap);
-    sectorSize.ifPresent(superblocks::sectorSize);
+    nextSectorSize.ifPresent(superblocks::sectorSize);
     return set;
   }
 
@@ -155,20 +174,18 @@ final class ArrayStop {
 
   /** Clean, or from where a resync has to begin. */
   private long offsetAtStop() {
-    if (parts.writes().isDoubtful()) {
+    if (writes.isDoubtful()) {
       return 0;
     }
-    OptionalLong needed = parts.bitmap().nextNeeded(0);
-    return switch (parts.kind()) {
+    OptionalLong needed = bitmap.nextNeeded(0);
+    return switch (kind) {
       case CLUSTERED ->
-          parts.bitmap().dirtyChunks() == 0 && members.current().isComplete()
-              ? Superblock.MAX_SECTOR
-              : 0;
+          bitmap.dirtyChunks() == 0 && members.current().isComplete() ? Superblock.MAX_SECTOR : 0;
       case INTERNAL -> needed.isEmpty() ? Superblock.MAX_SECTOR : 0;
       case NONE ->
           needed.isEmpty()
               ? Superblock.MAX_SECTOR
-              : parts.bitmap().geometry().chunkRange(needed.getAsLong()).start();
+              : bitmap.geometry().chunkRange(needed.getAsLong()).start();
     };
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -31,8 +31,19 @@ import java.util.function.LongSupplier;
 final class ArrayUse {
   private static final System.Logger LOG = System.getLogger(ArrayUse.class.getName());
 
-  private final ArrayParts parts;
-  private final Checksums checksums;
+  private final String name;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final IoGate gate;
+  private final ArrayHalt halt;
+  private final MemberWrites writes;
+  private final MetadataAreas areas;
+  private final ExpectedDisks expected;
+  private final ProposedChange proposed;
+  private final Consumer<ArrayEvent> events;
+  private final Env env;
+  private final ArrayChecksums checksums;
+  private final ArrayStart start;
   private final ArrayStop stop;
   private final MemberChanges members;
   private final ClusterPort cluster;
@@ -49,50 +60,77 @@ final class ArrayUse {
   private final Optional<OwnershipClaims> claims;
   private volatile Notices notices;
   private final ReentrantLock ending = new ReentrantLock();
-  private final ArrayNote note;
+  private final Runnable afterCleanStop;
   private boolean ended;
   private volatile boolean keptAll;
   private volatile boolean isOverruled;
 
   ArrayUse(
-      ArrayParts parts,
+      String name,
+      UUID uuid,
+      BitmapKind kind,
+      ArrayOptions options,
+      MemberChanges members,
+      IoGate gate,
+      ArrayHalt halt,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      MetadataAreas areas,
+      ExpectedDisks expected,
+      ProposedChange proposed,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
       Assembly assembly,
-      Checksums checksums,
+      ArrayChecksums checksums,
       RedoReplay replay,
+      ArrayStart start,
       ArrayStop stop,
-      ArrayNote note,
+      Runnable afterCleanStop,
       SilentDisks silent,
       LongSupplier clientRequests) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.cluster = parts.cluster();
-    this.options = parts.options();
+    this.name = name;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.gate = gate;
+    this.halt = halt;
+    this.writes = writes;
+    this.areas = areas;
+    this.expected = expected;
+    this.proposed = proposed;
+    this.events = events;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
+    this.options = options;
     this.checksums = checksums;
     this.replay = replay;
     this.stop = stop;
-    this.note = note;
+    this.start = start;
+    this.afterCleanStop = afterCleanStop;
     this.silent = silent;
     this.clientRequests = clientRequests;
     this.notices = new Notices(assembly.notices(), assembly.members());
-    this.daemon = new BitmapDaemon(this::look, parts.bitmap(), this::tick, parts.env());
-    this.claims = claims(parts.env());
+    this.daemon = new BitmapDaemon(this::look, bitmap, this::tick, env);
+    this.claims = claims();
   }
 
-  private Optional<OwnershipClaims> claims(Env env) {
-    if (parts.kind() != BitmapKind.CLUSTERED || options.readOnly()) {
+  private Optional<OwnershipClaims> claims() {
+    if (kind != BitmapKind.CLUSTERED || options.readOnly()) {
       return Optional.empty();
     }
     Optional<ClusterPort.Claimant> claimant =
         cluster.isShared()
             ? cluster.claimant()
-            : options.claimedBy().map(name -> new LoneClaimant(name, env, this::halt));
-    return claimant.map(of -> new OwnershipClaims(parts, of));
+            : options.claimedBy().map(node -> new LoneClaimant(node, env, this::halt));
+    return claimant.map(
+        of -> new OwnershipClaims(uuid, members, areas, expected, cluster, env, of));
   }
 
   /** Only for an array that no cluster halts. */
   private void halt(String reason) {
-    parts.halt(reason);
-    parts.happened(new ArrayEvent.Overruled(reason));
+    halt.run(reason);
+    events.accept(new ArrayEvent.Overruled(reason));
   }
 
   /** The same, as another owner has changed its members; the claims show which owner. */
@@ -124,7 +162,7 @@ final class ArrayUse {
     var how = cluster.isShared() ? ExpectedDisks.Look.PATIENT : ExpectedDisks.Look.BRIEF;
     for (Leg leg : members.current().receiving()) {
       try {
-        parts.expected().check(leg, how);
+        expected.check(leg, how);
       } catch (DeviceException e) {
         LOG.log(Level.DEBUG, "{0} is failed: {1}", leg.member(), e.getMessage());
       }
@@ -153,7 +191,7 @@ final class ArrayUse {
       claims.ifPresent(OwnershipClaims::begin); // a disk that hangs can hold up the rest
       Optional<ChecksumCodec.Label> label = checksums.find(count);
       recordStart();
-      new ArrayStart(parts, assembly).run();
+      start.run(assembly);
       notices = notices.and(checksums.begin(label, count));
       loadDamage();
       finishAtomicWrites(assembly);
@@ -175,12 +213,12 @@ final class ArrayUse {
     for (Leg leg : members.current().inSync()) {
       disks.put(leg.member().disk(), leg.member().superblock());
     }
-    Map<UUID, Long> events =
+    Map<UUID, Long> eventCounts =
         members.current().legs().stream()
             .map(Leg::member)
             .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
     boolean membersMissing = !Absentees.of(plan.placed(), plan.freshest()).numbers().isEmpty();
-    cluster.refuseStale(new ClusterPort.AvailableDisks(events, disks, membersMissing));
+    cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
   }
 
   /**
@@ -191,13 +229,14 @@ final class ArrayUse {
   private void recordStart() throws IOException {
     MemberSet set = members.current();
     boolean alone = cluster.otherSlots().isEmpty();
-    cluster.recordStart(InSyncMembers.of(alone ? set.withEvents(set.events() + 1) : set));
+    MemberSet started = alone ? set.withEvents(set.events() + 1) : set;
+    cluster.recordStart(started.inSyncMembers());
   }
 
   private void claim(OwnershipClaims own) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
-      new OthersDisks(parts).check();
+      new OthersDisks(uuid, members, areas, cluster, env).check();
     }
     List<String> told = own.take(alone, options.force());
     notices = notices.and(told);
@@ -244,13 +283,13 @@ final class ArrayUse {
       ended = true;
       boolean interrupted = Thread.interrupted();
       daemon.close();
-      parts.proposed().release(); // no client is left, and what follows waits for all writes
+      proposed.release(); // no client is left, and what follows waits for all writes
       try {
         boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
         if (!options.readOnly() && isOurs) {
           stop.run();
-          note.seal();
-          keptAll = !parts.writes().isDoubtful() && !parts.writes().hasLost();
+          afterCleanStop.run();
+          keptAll = !writes.isDoubtful() && !writes.hasLost();
         }
       } finally {
         try {
@@ -268,10 +307,10 @@ final class ArrayUse {
 
   private void leave() throws IOException {
     try {
-      parts.gate().close();
-      parts.proposed().close();
+      gate.close();
+      proposed.close();
       claims.ifPresent(OwnershipClaims::release);
-      parts.happened(new ArrayEvent.Stopped());
+      events.accept(new ArrayEvent.Stopped());
     } finally {
       closeDevices();
     }
@@ -288,7 +327,7 @@ final class ArrayUse {
     }
     if (first != null) {
       throw new DeviceException(
-          IoFailure.OTHER, "closing " + parts.name() + ": " + first.getMessage(), first);
+          IoFailure.OTHER, "closing " + name + ": " + first.getMessage(), first);
     }
   }
 

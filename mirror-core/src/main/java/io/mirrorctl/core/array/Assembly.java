@@ -117,7 +117,8 @@ final class Assembly {
     }
     checkSupported(plan, kind, options.readOnly());
     SectorSize sectorSize =
-        SectorSize.recorded(plan).orElseGet(() -> SectorSize.infer(plan, kind, traces.last(0)));
+        SectorSizeDetection.recorded(plan)
+            .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.last(0)));
     // A joining node follows the others, which already serve the larger size.
     if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
       throw sectorsTooLarge(plan, sectorSize);
@@ -156,13 +157,13 @@ final class Assembly {
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
     long unit = unit(plan) / SectorRange.SECTOR_BYTES;
-    int block = SectorSize.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
+    int block = SectorSizeDetection.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
     for (AssemblyPlan.Placed place : plan.placed()) {
       Candidate candidate = place.candidate();
       Superblock own = candidate.superblock();
       int sector = candidate.device().blockSizes().minimum();
       if (!readOnly) {
-        ArrayCreation.checkLogicalBlockSize(candidate.device(), 0);
+        DiskFit.checkLogicalBlockSize(candidate.device(), 0);
       }
       if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
@@ -170,7 +171,7 @@ final class Assembly {
                 .formatted(candidate.disk(), own.dataOffset(), sector));
       }
       if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
-        DiskPreparation.checkBlocks(candidate.device(), block);
+        DiskFit.checkBlocks(candidate.device(), block);
       }
       long room = candidate.metadata().deviceSectors() - own.dataOffset();
       if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
@@ -391,7 +392,7 @@ final class Assembly {
   }
 
   private static int unit(AssemblyPlan plan) {
-    int block = SectorSize.recorded(plan).map(SectorSize::bytes).orElse(0);
+    int block = SectorSizeDetection.recorded(plan).map(SectorSize::bytes).orElse(0);
     boolean endsWithBlock =
         block != 0 && plan.freshest().size() * SectorRange.SECTOR_BYTES % block == 0;
     return plan.placed().stream()

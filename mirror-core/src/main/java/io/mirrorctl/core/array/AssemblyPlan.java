@@ -188,7 +188,7 @@ record AssemblyPlan(
    */
   private static Placed roleless(Candidate candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
-    if (IncomingDisk.isAnnouncement(own)) {
+    if (Superblocks.isAnnouncement(own)) {
       return faulty(candidate, "it was to be added, and never was; add it again");
     }
     int role = freshest.roleOf(own.devNumber());

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.UnfinishedWriteException;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.RedoArea;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -24,32 +25,48 @@ import java.util.Optional;
  * <p>What the range holds is read before, to be put back if the write fails. So a block that no
  * member can read has to be written by an ordinary write first.
  */
-final class AtomicWrites {
+final class AtomicWrites implements AtomicWriter {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /** Of a write that has begun: it goes on without its client. */
   private static final ClientLease BEGUN = new ClientLease(() -> true);
 
-  private final ArrayRedo redo;
-  private final ArrayParts parts;
+  private final RedoReservation redo;
+  private final String name;
+  private final RangeLock ranges;
+  private final ArrayHalt halt;
+  private final ClusterPort cluster;
+  private final Env env;
   private final ArrayData data;
-  private final AlignedBuffers buffers;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final int own;
 
-  AtomicWrites(ArrayRedo redo, ArrayParts parts, ArrayData data) {
+  AtomicWrites(
+      RedoReservation redo,
+      String name,
+      RangeLock ranges,
+      ArrayHalt halt,
+      ClusterPort cluster,
+      Env env,
+      ArrayData data) {
     this.redo = redo;
-    this.parts = parts;
+    this.name = name;
+    this.ranges = ranges;
+    this.halt = halt;
+    this.cluster = cluster;
+    this.env = env;
     this.data = data;
-    this.buffers = parts.buffers();
-    this.own = parts.cluster().slot();
+    this.own = cluster.slot();
   }
 
-  boolean arePossible() {
+  @Override
+  public boolean arePossible() {
     return redo.area().isPresent();
   }
 
   /** See {@link io.mirrorctl.core.block.BlockDevice#writeAtomically}. */
-  void write(long offset, ByteBuffer from) throws IOException {
+  @Override
+  public void write(long offset, ByteBuffer from) throws IOException {
     int length = from.remaining();
     data.checkRequest(offset, length);
     RedoArea area = redo.area().orElseThrow(this::missing);
@@ -71,10 +88,10 @@ final class AtomicWrites {
       throw new DeviceException(
           IoFailure.INVALID,
           "%s: an atomic write of %d bytes is too large; at most %d are supported"
-              .formatted(parts.name(), length, area.mostBytes()));
+              .formatted(name, length, area.mostBytes()));
     }
     RedoPlace place = redo.place(area, own);
-    try (var _ = parts.ranges().acquire(data.checksums().toHold(start, span), place.range())) {
+    try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
       data.checkNotStopping();
       if (!redo.area().equals(Optional.of(area))) { // it was given back, and may be elsewhere now
         throw missing();
@@ -113,8 +130,7 @@ final class AtomicWrites {
   }
 
   private DeviceException missing() {
-    return new DeviceException(
-        IoFailure.NOT_SUPPORTED, parts.name() + " has no place for atomic writes");
+    return new DeviceException(IoFailure.NOT_SUPPORTED, name + " has no place for atomic writes");
   }
 
   /**
@@ -127,7 +143,7 @@ final class AtomicWrites {
       throws IOException {
     boolean kept = false;
     try {
-      uninterruptibly(() -> place.put(block, start, parts.env().wallClock().millis()));
+      uninterruptibly(() -> place.put(block, start, env.wallClock().millis()));
       kept = true;
       ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
       uninterruptibly(() -> data.goOnWriting(start, written));
@@ -172,13 +188,13 @@ final class AtomicWrites {
     try {
       uninterruptibly(place::clear);
     } catch (IOException e) {
-      if (parts.isShared()) {
+      if (cluster.isShared()) {
         halt("the end of an atomic write could not be recorded on any disk", e);
       }
       LOG.log(
           Level.WARNING,
           "{0}: atomic writes are disabled until its LUN is unmapped and mapped again: {1}",
-          parts.name(),
+          name,
           e.getMessage());
       try {
         uninterruptibly(() -> redo.keep(false));
@@ -191,7 +207,7 @@ final class AtomicWrites {
   private void halt(String reason, IOException cause) throws IOException {
     redo.leave();
     String text = "%s: %s".formatted(reason, cause.getMessage());
-    parts.halt(text + "; stop the array and assemble it again");
-    throw parts.isShared() ? new UnfinishedWriteException(text, cause) : cause;
+    halt.run(text + "; stop the array and assemble it again");
+    throw cluster.isShared() ? new UnfinishedWriteException(text, cause) : cause;
   }
 }

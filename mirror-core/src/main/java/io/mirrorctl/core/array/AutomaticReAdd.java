@@ -52,7 +52,7 @@ public final class AutomaticReAdd {
 
   private final String array;
   private final MemberChanges members;
-  private final Members commands;
+  private final ReAddCommands commands;
   private final FailureJournal journal;
   private final FailureRecordUpkeep upkeep;
   private final ClusterPort cluster;
@@ -68,7 +68,7 @@ public final class AutomaticReAdd {
   AutomaticReAdd(
       String array,
       MemberChanges members,
-      Members commands,
+      ReAddCommands commands,
       FailureRecordUpkeep upkeep,
       ClusterPort cluster,
       BooleanSupplier isClosing,

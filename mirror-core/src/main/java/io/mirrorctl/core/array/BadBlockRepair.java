@@ -23,9 +23,9 @@ final class BadBlockRepair {
   private final IoGate gate;
   private final ReadRepair repair;
 
-  BadBlockRepair(ArrayParts parts, ReadRepair repair) {
-    this.members = parts.members();
-    this.gate = parts.gate();
+  BadBlockRepair(MemberChanges members, IoGate gate, ReadRepair repair) {
+    this.members = members;
+    this.gate = gate;
     this.repair = repair;
   }
 

@@ -3,6 +3,8 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderRead;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.LaterOwner;
@@ -146,5 +148,16 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
 
   String disk() {
     return device.name();
+  }
+
+  /** Returns the highest events_cleared of all slots of this disk. */
+  long eventsCleared() {
+    long cleared = 0;
+    for (BitmapHeaderRead read : metadata().bitmapHeaders()) {
+      if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
+        cleared = Math.max(cleared, header.eventsCleared());
+      }
+    }
+    return cleared;
   }
 }

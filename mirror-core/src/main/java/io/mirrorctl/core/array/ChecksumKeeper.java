@@ -1,7 +1,9 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
@@ -37,7 +39,13 @@ final class ChecksumKeeper {
   /** So many pages are written for one flush. */
   private static final int MOST_DRAFTS = 2048;
 
-  private final ArrayParts parts;
+  private final ArrayAccess access;
+  private final MemberChanges members;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage slotStorage;
+  private final ClusterPort cluster;
+  private final Env env;
 
   private final ChecksumTable table;
   private final ChecksumStorage storage;
@@ -63,13 +71,25 @@ final class ChecksumKeeper {
    * @param changingPages keeps those out that judge by pages
    */
   ChecksumKeeper(
-      ArrayParts parts,
+      ArrayAccess access,
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage slotStorage,
+      ClusterPort cluster,
+      Env env,
       ChecksumTable table,
       ChecksumStorage storage,
       Lock changingPages,
       IntConsumer onPageChange) {
     this.onPageChange = onPageChange;
-    this.parts = parts;
+    this.access = access;
+    this.members = members;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.slotStorage = slotStorage;
+    this.cluster = cluster;
+    this.env = env;
 
     this.table = table;
     this.storage = storage;
@@ -77,12 +97,12 @@ final class ChecksumKeeper {
   }
 
   private Epoch epoch() {
-    return new Epoch(parts.members().current().events(), parts.writes().losses());
+    return new Epoch(members.current().events(), writes.losses());
   }
 
   /** Whether pages may change now: just when bits may be cleared. */
   boolean mayStore() {
-    return !frozen && !parts.isReadOnly() && parts.storage().clearableAtEvents().isPresent();
+    return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
   }
 
   /** Stops or resumes the storing of pages. No page is being written when this returns. */
@@ -109,7 +129,7 @@ final class ChecksumKeeper {
       ChecksumArea area;
       do {
         area = table.area();
-        storage.writeMarks(area, parts.cluster().slot(), table.takeMarks(all), _ -> true, durable);
+        storage.writeMarks(area, cluster.slot(), table.takeMarks(all), _ -> true, durable);
         all = true;
       } while (!area.equals(table.area()));
       marksWritten = now;
@@ -146,7 +166,7 @@ final class ChecksumKeeper {
    * @param nanos after so long no further write begins
    */
   void store(IntPredicate wanted, long nanos) throws IOException {
-    long began = parts.env().ticker().read();
+    long began = env.ticker().read();
     int start = cursor;
     if (storeFrom(start, table.area().pages(), wanted, began, nanos)) {
       boolean _ = storeFrom(0, start, wanted, began, nanos);
@@ -159,7 +179,7 @@ final class ChecksumKeeper {
     int first = next(from, end, wanted);
     while (first >= 0) {
       Epoch before = epoch();
-      if (!mayStore() || parts.env().ticker().read() - began > nanos) {
+      if (!mayStore() || env.ticker().read() - began > nanos) {
         return false;
       }
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
@@ -168,10 +188,8 @@ final class ChecksumKeeper {
         drafts.addAll(write(first, last - first + 1));
         cursor = last + 1;
         first = next(last + 1, end, wanted);
-      } while (first >= 0
-          && drafts.size() < MOST_DRAFTS
-          && parts.env().ticker().read() - began <= nanos);
-      parts.writes().flushReceivers();
+      } while (first >= 0 && drafts.size() < MOST_DRAFTS && env.ticker().read() - began <= nanos);
+      writes.flushReceivers();
       if (mayStore() && epoch().equals(before)) {
         drafts.forEach(table::stored);
       }
@@ -226,7 +244,7 @@ final class ChecksumKeeper {
   /** Whether no write has come to a page for some seconds: its bits are clear. */
   boolean isIdle(int page) {
     SectorRange range = table.area().rangeOf(page);
-    return !parts.bitmap().isAnyDirty(range);
+    return !bitmap.isAnyDirty(range);
   }
 
   /**

@@ -6,6 +6,7 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
 import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
@@ -27,8 +28,11 @@ import java.util.stream.LongStream;
  */
 final class ChecksumLookup {
 
-  private final ArrayParts parts;
+  private final MemberChanges members;
+  private final MemberWrites writes;
+  private final ClusterPort cluster;
 
+  private final WriteIntentBitmap bitmap;
   private final ChecksumTable table;
   private final ChecksumStorage storage;
   private final Lock readingPages;
@@ -40,15 +44,25 @@ final class ChecksumLookup {
    * @param readingPages keeps pages from being written
    */
   ChecksumLookup(
-      ArrayParts parts, ChecksumTable table, ChecksumStorage storage, Lock readingPages) {
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      Env env,
+      ChecksumTable table,
+      ChecksumStorage storage,
+      Lock readingPages) {
 
-    this.parts = parts;
+    this.members = members;
+    this.writes = writes;
+    this.cluster = cluster;
 
+    this.bitmap = bitmap;
     this.table = table;
     this.storage = storage;
     this.readingPages = readingPages;
-    this.throttle = new PageReadThrottle(parts.env().ticker());
-    this.peers = new PeerWrites(parts.cluster(), parts.bitmap(), storage);
+    this.throttle = new PageReadThrottle(env.ticker());
+    this.peers = new PeerWrites(cluster, bitmap, storage);
   }
 
   /** The values that need no I/O; empty if a page is not in the cache. Waits for nothing. */
@@ -133,8 +147,8 @@ final class ChecksumLookup {
       int count = Math.min(ChecksumStorage.MOST_BLOCKS, end - page);
       for (ChecksumStorage.Found found : storage.readPages(page, count, quickly)) {
         pages.put(page, found.newest());
-        if (found.isDamaged() && parts.members().current().isComplete()) {
-          table.rewrite(page, parts.isShared());
+        if (found.isDamaged() && members.current().isComplete()) {
+          table.rewrite(page, cluster.isShared());
         }
         page++;
       }
@@ -148,9 +162,8 @@ final class ChecksumLookup {
    * the chunk is no longer needed.
    */
   BlockValues counting(SectorRange range, BlockValues values) {
-    WriteIntentBitmap bitmap = parts.bitmap();
     SectorRange inside = inside(range);
-    if (parts.writes().isDoubtful()) {
+    if (writes.isDoubtful()) {
       values.drop(range);
     } else if (bitmap.hasUntrackedWrites(inside)) {
       BitmapGeometry geometry = bitmap.geometry();

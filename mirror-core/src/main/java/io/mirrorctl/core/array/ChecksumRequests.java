@@ -23,12 +23,14 @@ import java.util.Optional;
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
-final class ChecksumRequests {
-  private final ArrayParts parts;
-  private final Checksums checksums;
+final class ChecksumRequests implements DataVerifier {
+  private final RangeLock ranges;
+  private final ClusterPort cluster;
+  private final ArrayChecksums checksums;
 
-  ChecksumRequests(ArrayParts parts, Checksums checksums) {
-    this.parts = parts;
+  ChecksumRequests(RangeLock ranges, ClusterPort cluster, ArrayChecksums checksums) {
+    this.ranges = ranges;
+    this.cluster = cluster;
     this.checksums = checksums;
   }
 
@@ -42,7 +44,7 @@ final class ChecksumRequests {
     if (kept == null) {
       return () -> {};
     }
-    return parts.isShared()
+    return cluster.isShared()
         ? marking(kept, SectorRange.coveringBytes(offset, data.remaining()))
         : noting(kept, BlockValues.of(offset, data));
   }
@@ -51,20 +53,22 @@ final class ChecksumRequests {
    * Prepares for a write from a client's buffer, which may change meanwhile. The caller {@linkplain
    * SentBytes#unpin unpins} the bytes when the write has ended.
    */
-  Runnable writing(Legs.Write write) {
-    if (!parts.isShared() && checksums.kept().isPresent()) {
+  @Override
+  public Runnable writing(Legs.Write write) {
+    if (!cluster.isShared() && checksums.kept().isPresent()) {
       write.bytes().pin();
     }
     return writing(write.offset(), write.bytes().source());
   }
 
   /** Prepares for a write of zeroes; see {@link #writing(long, ByteBuffer)}. */
-  Runnable zeroing(SectorRange range) {
+  @Override
+  public Runnable zeroing(SectorRange range) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return () -> {};
     }
-    return parts.isShared() ? marking(kept, range) : noting(kept, BlockValues.ofZeroes(range));
+    return cluster.isShared() ? marking(kept, range) : noting(kept, BlockValues.ofZeroes(range));
   }
 
   private static Runnable marking(KeptChecksums kept, SectorRange range) {
@@ -80,21 +84,23 @@ final class ChecksumRequests {
    * The range for a request that reads here while it holds one: whole blocks wherever reads can be
    * verified, as checksums may come before the request has the range.
    */
-  SectorRange toHold(long offset, int length) {
-    return parts.isShared()
+  @Override
+  public SectorRange toHold(long offset, int length) {
+    return cluster.isShared()
         ? SectorRange.coveringBytes(offset, length)
         : AlignedRequests.blocks(offset, length);
   }
 
   /** Whether {@link #verify} would have to wait for a read of this place, whatever it returns. */
-  boolean waitsFor(long offset, int length) {
+  @Override
+  public boolean waitsFor(long offset, int length) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return false;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
     return needsMore(offset, length)
-        || (parts.isShared()
+        || (cluster.isShared()
             ? kept.sharedReads().needsPages(range, checksums.verifiesAll())
             : !kept.table().isCached(range) && readsPages(kept, range));
   }
@@ -109,12 +115,13 @@ final class ChecksumRequests {
   }
 
   /** Whether a client may have these data without {@link #verify}. */
-  boolean passes(long offset, ByteBuffer data) {
+  @Override
+  public boolean passes(long offset, ByteBuffer data) {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return true;
     }
-    if (parts.isShared()) {
+    if (cluster.isShared()) {
       SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
       return kept.sharedReads().suspects(offset, data).isEmpty()
           && !kept.sharedReads().needsPages(range, checksums.verifiesAll());
@@ -132,9 +139,10 @@ final class ChecksumRequests {
    * @param rangeHeld whether the caller holds all blocks that the read touches. A shared array then
    *     leaves the verification to {@link #verifyHeld}
    */
-  void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
+  @Override
+  public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
-    if (kept == null || (rangeHeld && parts.isShared())) {
+    if (kept == null || (rangeHeld && cluster.isShared())) {
       return;
     }
     inReadUnits(
@@ -142,7 +150,7 @@ final class ChecksumRequests {
         offset,
         data,
         (at, piece) -> {
-          if (parts.isShared()) {
+          if (cluster.isShared()) {
             verifyShared(kept, at, piece);
           } else if (isSuspect(kept, at, piece)) {
             correct(kept, at, piece, rangeHeld);
@@ -156,9 +164,10 @@ final class ChecksumRequests {
    *
    * @return whether the range was released, in which case the caller must read again
    */
-  boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
+  @Override
+  public boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
-    if (kept == null || !parts.isShared()) {
+    if (kept == null || !cluster.isShared()) {
       return false;
     }
     List<SectorRange> disputed = new ArrayList<>(0);
@@ -182,10 +191,10 @@ final class ChecksumRequests {
 
   private static void inReadUnits(
       KeptChecksums kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
-    ArrayData.inPieces(
+    Pieces.forEach(
         offset,
         Math.min(offset + data.remaining(), kept.area().blocks() * BLOCK_BYTES),
-        ReadPolicy.UNIT_BYTES,
+        ReadSelection.UNIT_BYTES,
         (at, length) ->
             check.run(at, data.slice(data.position() + (int) (at - offset), (int) length)));
   }
@@ -201,10 +210,10 @@ final class ChecksumRequests {
   /** Reads disputed blocks again while no node writes them, and repairs the incorrect copies. */
   private void decide(KeptChecksums kept, SectorRange disputed, long offset, ByteBuffer data)
       throws IOException {
-    try (ClusterPort.Permit permit = parts.cluster().beginRepair();
+    try (ClusterPort.Permit permit = cluster.beginRepair();
         Closeable _ = () -> permit.announce(List.of())) {
       permit.announce(List.of(ClusterPort.Window.of(disputed)));
-      try (var _ = parts.ranges().acquire(disputed)) {
+      try (var _ = ranges.acquire(disputed)) {
         if (checksums.kept().equals(Optional.of(kept))) {
           kept.verifier().correct(disputed, offset, data);
           kept.sharedReads().muteUndecided(disputed);
@@ -230,7 +239,7 @@ final class ChecksumRequests {
   private void correct(KeptChecksums kept, long offset, ByteBuffer data, boolean rangeHeld)
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
-    try (var _ = rangeHeld ? null : parts.ranges().acquire(blocks)) {
+    try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {
       if (checksums.kept().equals(Optional.of(kept))) { // else they were turned off meanwhile
         kept.verifier().correct(blocks, offset, data);
       }

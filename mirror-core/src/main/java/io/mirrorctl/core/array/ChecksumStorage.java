@@ -4,10 +4,13 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
 import io.mirrorctl.core.array.DiskRequest.LateException;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
@@ -38,7 +41,13 @@ final class ChecksumStorage {
   /** So many blocks are read or written at once. */
   static final int MOST_BLOCKS = 256;
 
-  private final ArrayParts parts;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final ExpectedDisks expected;
+  private final Env env;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final UUID uuid;
   private final Supplier<ChecksumArea> area;
   private volatile boolean closed;
@@ -46,9 +55,22 @@ final class ChecksumStorage {
   /**
    * @param area returns the current area, which changes only while the gate is held
    */
-  ChecksumStorage(ArrayParts parts, Supplier<ChecksumArea> area) {
-    this.parts = parts;
-    this.uuid = parts.uuid();
+  ChecksumStorage(
+      UUID uuid,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ExpectedDisks expected,
+      Env env,
+      Supplier<ChecksumArea> area) {
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.expected = expected;
+    this.env = env;
+    this.uuid = uuid;
     this.area = area;
   }
 
@@ -58,7 +80,7 @@ final class ChecksumStorage {
 
   /** Returns a storage for another area on the same members. */
   ChecksumStorage at(ChecksumArea other) {
-    return new ChecksumStorage(parts, () -> other);
+    return new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, () -> other);
   }
 
   /** Drops all later writes, because the area may become data. The caller holds the gate. */
@@ -67,9 +89,7 @@ final class ChecksumStorage {
   }
 
   /** Returns the label of each in-sync member that has one. It does not pass the gate. */
-  static List<Label> labels(ArrayParts parts, MemberSet set) {
-
-    int slots = parts.bitmap().header().slots();
+  static List<Label> labels(UUID uuid, int slots, MemberSet set) {
 
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelAt(bytes);
@@ -78,7 +98,7 @@ final class ChecksumStorage {
         .filter(leg ->
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
         .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
-        .flatMap(_ -> ChecksumCodec.label(block, parts.uuid(), bytes, slots).stream())
+        .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
         .toList();
   }
 
@@ -217,7 +237,7 @@ final class ChecksumStorage {
    * All, if a member cannot read the place.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {
-    BitmapGeometry geometry = parts.bitmap().geometry();
+    BitmapGeometry geometry = bitmap.geometry();
     long headerBits = BitmapGeometry.HEADER_BYTES * Byte.SIZE;
     long pageBits = BitmapGeometry.PAGE_BYTES * Byte.SIZE;
     long page = (headerBits + first) / pageBits;
@@ -274,7 +294,7 @@ final class ChecksumStorage {
           copies.add(Optional.of(images.get(leg)));
         } else if (!(failure.cause() instanceof LateException) && failure.isOfMedium()) {
           copies.add(Optional.empty());
-        } else if (!(failure.cause() instanceof LateException) && !parts.writes().lose(failure)) {
+        } else if (!(failure.cause() instanceof LateException) && !writes.lose(failure)) {
           gone = Optional.of(failure.cause());
         }
       }
@@ -285,7 +305,7 @@ final class ChecksumStorage {
         throw gone.orElseGet(() -> new DeviceException(IoFailure.GONE, "no member can be read"));
       }
     } finally {
-      images.values().forEach(parts.buffers()::release);
+      images.values().forEach(buffers::release);
     }
     return read(place, count, false, use);
   }
@@ -293,22 +313,22 @@ final class ChecksumStorage {
   private List<Legs.Failure> readInto(
       Map<Leg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
       throws IOException {
-    parts.gate().enter();
+    gate.enter();
     try {
-      for (Leg leg : parts.members().readable()) {
+      for (Leg leg : members.readable()) {
         Member member = leg.member();
         boolean isSlow = member.isWriteMostly() || member.device().isLagging();
         if (!(quickly && isSlow)) {
-          images.put(leg, parts.buffers().acquire(count * BLOCK_BYTES));
+          images.put(leg, buffers.acquire(count * BLOCK_BYTES));
         }
       }
       boolean inTime = quickly && images.size() > 1;
       return Legs.run(
           List.copyOf(images.keySet()),
           leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
-          parts.env().io());
+          env.io());
     } finally {
-      parts.gate().exit();
+      gate.exit();
     }
   }
 
@@ -319,29 +339,27 @@ final class ChecksumStorage {
   private void write(
       ChecksumArea into, long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
       throws IOException {
-    ByteBuffer image = parts.buffers().acquire(count * BLOCK_BYTES);
+    ByteBuffer image = buffers.acquire(count * BLOCK_BYTES);
 
     try {
 
       for (int i = 0; i < count; i++) {
         encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
       }
-      parts
-          .writes()
-          .toReceivers(leg -> {
-            // This is checked inside the gate: an area that the array has left may hold client
-            // data.
-            boolean isCurrent = !closed && into.equals(area());
-            if (isCurrent && to.test(leg)) {
-              parts.expected().check(leg);
-              leg.member()
-                  .overwrite(
-                      at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
-            }
-          });
+      writes.toReceivers(leg -> {
+        // This is checked inside the gate: an area that the array has left may hold client
+        // data.
+        boolean isCurrent = !closed && into.equals(area());
+        if (isCurrent && to.test(leg)) {
+          expected.check(leg);
+          leg.member()
+              .overwrite(
+                  at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+        }
+      });
     } finally {
 
-      parts.buffers().release(image);
+      buffers.release(image);
     }
   }
 }

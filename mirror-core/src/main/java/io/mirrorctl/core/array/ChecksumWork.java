@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
 import io.mirrorctl.core.checksum.ChecksumTable;
@@ -34,8 +35,9 @@ public final class ChecksumWork {
   /** A page that clients keep writing is filled after one to two periods of this many ticks. */
   private static final int AGING_TICKS = 12;
 
-  private final ArrayParts parts;
-  private final Checksums checksums;
+  private final WriteIntentBitmap bitmap;
+  private final ClusterPort cluster;
+  private final ArrayChecksums checksums;
 
   /** Pages that got values from the data in this turn, and are not stored; guarded by itself. */
   private final Set<Integer> learnt = new HashSet<>();
@@ -43,8 +45,9 @@ public final class ChecksumWork {
   private int ticks;
   private volatile Runnable waker = () -> {};
 
-  ChecksumWork(ArrayParts parts, Checksums checksums) {
-    this.parts = parts;
+  ChecksumWork(WriteIntentBitmap bitmap, ClusterPort cluster, ArrayChecksums checksums) {
+    this.bitmap = bitmap;
+    this.cluster = cluster;
     this.checksums = checksums;
   }
 
@@ -72,7 +75,7 @@ public final class ChecksumWork {
   private boolean isDue(KeptChecksums kept, int page) {
     return kept.keeper().isIdle(page)
         || kept.table().isOverdue(page)
-        || (!parts.isShared() && kept.table().isUnknown(page));
+        || (!cluster.isShared() && kept.table().isUnknown(page));
   }
 
   /** Returns the first stale blocks at or after {@code from} whose page has other, valid values. */
@@ -91,7 +94,7 @@ public final class ChecksumWork {
     SectorRange found = null;
     int first = kept.area().firstPage(SectorRange.ofLength(from, 1));
     for (int page = table.nextUnfilled(first); page >= 0; page = table.nextUnfilled(page + 1)) {
-      boolean wanted = due.test(page) && !parts.bitmap().isAnyNeeded(kept.area().rangeOf(page));
+      boolean wanted = due.test(page) && !bitmap.isAnyNeeded(kept.area().rangeOf(page));
       SectorRange next = wanted ? table.unfilledIn(page, from).orElse(null) : null;
       if (found == null) {
         found = next;
@@ -158,7 +161,7 @@ public final class ChecksumWork {
         storeLearnt(kept);
       }
     } finally {
-      if (kept != null && parts.isShared()) {
+      if (kept != null && cluster.isShared()) {
         kept.table().forgetNotes();
       }
     }
@@ -170,7 +173,7 @@ public final class ChecksumWork {
       pages = Set.copyOf(learnt);
       learnt.clear();
     }
-    kept.keeper().store(page -> parts.isShared() || pages.contains(page), Long.MAX_VALUE);
+    kept.keeper().store(page -> cluster.isShared() || pages.contains(page), Long.MAX_VALUE);
   }
 
   /**
@@ -187,10 +190,10 @@ public final class ChecksumWork {
     if (++ticks % AGING_TICKS == 0) {
       kept.table().age();
     }
-    if (parts.isShared()) {
+    if (cluster.isShared()) {
       kept.coverage().pollMarks();
     } else {
-      long nanos = TimeUnit.SECONDS.toNanos(parts.bitmap().header().daemonSleep());
+      long nanos = TimeUnit.SECONDS.toNanos(bitmap.header().daemonSleep());
       boolean isCrowded = kept.table().isCrowded();
       kept.keeper()
           .store(
@@ -198,7 +201,7 @@ public final class ChecksumWork {
     }
     kept.keeper().writeMarks();
     if (kept.keeper().mayStore()) {
-      kept.coverage().scan(parts.isShared());
+      kept.coverage().scan(cluster.isShared());
     }
     wake();
   }
@@ -210,7 +213,7 @@ public final class ChecksumWork {
       return;
     }
     try {
-      if (!parts.isShared()) {
+      if (!cluster.isShared()) {
         kept.keeper().store(_ -> true, STOP_NANOS);
       }
       kept.keeper().writeMarks();

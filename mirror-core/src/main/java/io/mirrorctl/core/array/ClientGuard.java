@@ -35,9 +35,11 @@ record ClientGuard(
     MemberChanges members,
     ReaderChoice readers,
     RangeLock ranges,
-    WriteIntentBitmap bitmap) {
+    WriteIntentBitmap bitmap)
+    implements ResyncGuard {
   /** Returns whether a read has to hold its range and call {@link #reconcile}. */
-  boolean awaitsResync(SectorRange range) {
+  @Override
+  public boolean awaitsResync(SectorRange range) {
     KeptChecksums kept = checksums.get().orElse(null);
     return kept != null
         && bitmap.hasUntrackedWrites(range)
@@ -51,18 +53,20 @@ record ClientGuard(
    * @param hasWriteFailed whether a write failed during the read; evaluated last, because a write
    *     fails before it releases its range
    */
-  boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
+  @Override
+  public boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
     return checksums.get().isPresent()
         && members.current().inSync().size() > 1
         && ((bitmap.isAnyDirty(range) && !ranges.isFree(range)) || hasWriteFailed.getAsBoolean());
   }
 
   /** Replaces what was read with the data that the resync keeps. The caller holds whole blocks. */
-  void reconcile(long offset, ByteBuffer data) throws IOException {
-    ArrayData.inPieces(
+  @Override
+  public void reconcile(long offset, ByteBuffer data) throws IOException {
+    Pieces.forEach(
         offset,
         offset + data.remaining(),
-        ReadPolicy.UNIT_BYTES,
+        ReadSelection.UNIT_BYTES,
         (at, length) -> {
           SectorRange blocks =
               AlignedRequests.blocks(at, length)
@@ -95,7 +99,8 @@ record ClientGuard(
   }
 
   /** Returns the blocks that a write covers in part and whose checksums are cheap to verify. */
-  List<SectorRange> partialBlocks(long offset, long length) {
+  @Override
+  public List<SectorRange> partialBlocks(long offset, long length) {
     KeptChecksums kept = checksums.get().orElse(null);
     if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
       return List.of();
@@ -115,7 +120,8 @@ record ClientGuard(
   }
 
   /** Verifies and repairs the {@link #partialBlocks} of a write. The caller holds no range. */
-  void verifyBeforeWrite(long offset, long length) throws IOException {
+  @Override
+  public void verifyBeforeWrite(long offset, long length) throws IOException {
     for (SectorRange block : partialBlocks(offset, length)) {
       try (var _ = ranges.acquire(block)) {
         Optional<KeptChecksums> kept = checksums.get();

@@ -1,7 +1,6 @@
 package io.mirrorctl.core.array;
 
 import static com.google.common.base.Preconditions.checkArgument;
-import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.block.SectorRange;
@@ -11,8 +10,8 @@ import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
-import java.util.BitSet;
 import java.time.Duration;
+import java.util.BitSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -338,15 +337,7 @@ public interface ClusterPort {
    *
    * @param disks their names, by device UUID. Each node may have its own name for a disk
    */
-  record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {
-    static InSyncMembers of(MemberSet set) {
-      return new InSyncMembers(
-          set.events(),
-          set.inSync().stream()
-              .map(Leg::member)
-              .collect(toImmutableMap(Member::uuid, Member::disk)));
-    }
-  }
+  record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {}
 
   /**
    * The disks from which an array is about to start.

@@ -5,6 +5,7 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockPlaces;
 import io.mirrorctl.core.format.BitmapArea;
@@ -20,6 +21,7 @@ import io.mirrorctl.core.format.SuperblockRead;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 
 /**
  * Makes an incoming disk ready to join a running array: bitmap slots and bad-block log are written
@@ -28,11 +30,52 @@ import java.util.Optional;
  * <em>announcement</em>, which is taken back if the disk does not become a member.
  */
 final class DiskPreparation {
-  private final ArrayParts parts;
-  private final Checksums checksums;
+  private final String name;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final LargestSector unit;
+  private final MemberChanges members;
+  private final SyncGate syncGate;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final MetadataAreas areas;
+  private final DiskWatch watch;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final ArrayChecksums checksums;
 
-  DiskPreparation(ArrayParts parts, Checksums checksums) {
-    this.parts = parts;
+  DiskPreparation(
+      String name,
+      UUID uuid,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      LargestSector unit,
+      MemberChanges members,
+      SyncGate syncGate,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      MetadataAreas areas,
+      DiskWatch watch,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env,
+      ArrayChecksums checksums) {
+    this.name = name;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.unit = unit;
+    this.members = members;
+    this.syncGate = syncGate;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.areas = areas;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
     this.checksums = checksums;
   }
 
@@ -43,7 +86,7 @@ final class DiskPreparation {
    */
   void check(BlockDevice device, boolean force) throws IOException {
     checkFree(device, force);
-    ClaimGuard.check(device, parts.env());
+    ClaimGuard.check(device, env);
   }
 
   private void checkFree(BlockDevice device, boolean force) throws IOException {
@@ -61,8 +104,8 @@ final class DiskPreparation {
   /** Left by a node that died while it added the disk. */
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
-        && IncomingDisk.isAnnouncement(s)
-        && s.setUuid().equals(parts.uuid());
+        && Superblocks.isAnnouncement(s)
+        && s.setUuid().equals(uuid);
   }
 
   /**
@@ -72,7 +115,7 @@ final class DiskPreparation {
    * @param force also if the disk holds something
    */
   IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
-    MemberSet set = parts.members().current();
+    MemberSet set = members.current();
     checkFree(device, force);
     Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
@@ -80,15 +123,15 @@ final class DiskPreparation {
       LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
     boolean logged =
-        parts.kind() != BitmapKind.CLUSTERED
+        kind != BitmapKind.CLUSTERED
             || (BadBlockPlaces.areOn(like)
-                && !BadBlockPlaces.isTemporary(like, parts.bitmap().header().slots()));
+                && !BadBlockPlaces.isTemporary(like, bitmap.header().slots()));
     Superblock own =
         like.toBuilder()
             .without(Feature.BAD_BLOCKS)
             .dataSize(room)
             .devNumber(freeNumber(set))
-            .deviceUuid(parts.env().randomUuid())
+            .deviceUuid(env.randomUuid())
             .devflags(0)
             .cntCorrectedRead(0)
             .recoveryOffset(0)
@@ -97,9 +140,9 @@ final class DiskPreparation {
             .bblogSize(logged ? like.bblogSize() : 0)
             .bblogOffset(logged ? like.bblogOffset() : 0)
             .build();
-    Member member = new Member(parts.watch().guard(device), own, BadBlockLog.EMPTY);
-    parts.expected().add(device, member.uuid());
-    if (parts.isShared()) { // every node writes its slot when it begins to receive
+    Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
+    expected.add(device, member.uuid());
+    if (cluster.isShared()) { // every node writes its slot when it begins to receive
       return IncomingDisk.show(member, isAnnouncement(device));
     }
     writeSlots(member);
@@ -115,15 +158,15 @@ final class DiskPreparation {
 
   /** Refuses a disk that is too small, or has too large sectors. */
   void checkRoom(BlockDevice device) throws ArrayException {
-    long _ = checkRoom(device, parts.members().current().superblock().dataOffset());
+    long _ = checkRoom(device, members.current().superblock().dataOffset());
   }
 
   private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
     int sector = device.blockSizes().minimum();
-    boolean alone = parts.kind() != BitmapKind.CLUSTERED;
+    boolean alone = kind != BitmapKind.CLUSTERED;
     if (!alone) {
       checkClientsWriteWhole(device, sector);
-    } else if (sector > parts.unit().bytes()) {
+    } else if (sector > unit.bytes()) {
       checkSectorsFit(device, sector);
     }
     long size = checksums.neededSectors();
@@ -134,18 +177,19 @@ final class DiskPreparation {
                   + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
                   + " --force")
               .formatted(
-                  tooSmall(device, size, dataOffset, room),
-                  parts.name(),
+                  DiskFit.tooSmall(device, size, dataOffset, room),
+                  name,
                   (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
     }
-    int unit = parts.unit().bytes();
-    return checkRoom(device, dataOffset, size, alone ? Math.max(sector, unit) : unit);
+    int unitBytes = unit.bytes();
+    return DiskFit.checkRoom(
+        device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
   }
 
   /** Of a sector that is written in part, one node would bring back what another has changed. */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
-    int block = parts.sectorSize().bytes();
-    if (sector > parts.unit().bytes() && block >= sector) {
+    int block = sectorSize.bytes();
+    if (sector > unit.bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
           ("%s has sectors of %d bytes, and the array ends inside one; use a disk with"
@@ -153,26 +197,23 @@ final class DiskPreparation {
                   + " beyond the new size is lost, and then run mirrorctl grow %s --size %dK"
                   + " --force, stop the array and assemble it again")
               .formatted(
-                  device.name(),
-                  sector,
-                  parts.name(),
-                  parts.members().current().sizeSectors() / step * step / 2));
+                  device.name(), sector, name, members.current().sizeSectors() / step * step / 2));
     }
     if (sector > block) {
       throw ArrayException.failed(
           "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --logical-block-size 4096 instead"
-              .formatted(device.name(), sector, block, parts.name()));
+              .formatted(device.name(), sector, block, name));
     }
   }
 
   /** Whether all members can be written in sectors of this size, as they are from then on. */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
-    MemberSet set = parts.members().current();
+    MemberSet set = members.current();
     if (set.superblock().bitmapOffset() % step != 0) {
       throw ArrayException.failed(
           "%s has sectors of %d bytes, and the array's bitmap begins inside one; mirrorctl grow %s --bitmap none lets go of it, and --bitmap internal makes it in a better place"
-              .formatted(device.name(), sector, parts.name()));
+              .formatted(device.name(), sector, name));
     }
     long size = set.sizeSectors();
     for (Leg leg : set.legs()) {
@@ -189,60 +230,11 @@ final class DiskPreparation {
                     device.name(),
                     sector,
                     leg.member(),
-                    parts.unit().bytes(),
-                    parts.name(),
+                    unit.bytes(),
+                    name,
                     size / step * step / 2));
       }
     }
-  }
-
-  /**
-   * Refuses a disk by which the array's own blocks would become larger: its data may not survive
-   * that.
-   *
-   * @param logicalBlockSize as the superblocks record it; 0 if they do not
-   */
-  static void checkBlocks(BlockDevice device, int logicalBlockSize) throws ArrayException {
-    int sector = device.blockSizes().minimum();
-    if (logicalBlockSize != 0 && sector > logicalBlockSize) {
-      throw ArrayException.failed(
-          "%s has sectors of %d bytes, and the array's superblocks promise its clients blocks of %d; take a disk with sectors of at most %d"
-              .formatted(device.name(), sector, logicalBlockSize, logicalBlockSize));
-    }
-  }
-
-  /**
-   * Whether a disk can be a member of an array of this size.
-   *
-   * @param unit bytes of the array's smallest request
-   * @return sectors from where its data begins to its end
-   */
-  static long checkRoom(BlockDevice device, long dataOffset, long sizeSectors, int unit)
-      throws ArrayException {
-    long step = unit / SectorRange.SECTOR_BYTES;
-    long size = Math.ceilDiv(sizeSectors, step) * step;
-    long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
-    if (room < size) {
-      throw ArrayException.failed(
-          tooSmall(device, size, dataOffset, room) + "; take a larger disk");
-    }
-    int sector = device.blockSizes().minimum();
-    if (dataOffset * SectorRange.SECTOR_BYTES % sector != 0) {
-      throw ArrayException.failed(
-          "%s has sectors of %d bytes, and the array's data begins inside one, at sector %d of 512; take a disk with smaller sectors"
-              .formatted(device.name(), sector, dataOffset));
-    }
-    if (sector > unit) {
-      throw ArrayException.failed(
-          "%s has sectors of %d bytes, and the nodes of a clustered array write %d; take a disk with sectors of at most %d"
-              .formatted(device.name(), sector, unit, unit));
-    }
-    return room;
-  }
-
-  private static String tooSmall(BlockDevice device, long size, long dataOffset, long room) {
-    return "%s is too small: the array needs %d sectors behind sector %d, it has %d"
-        .formatted(device.name(), size, dataOffset, Math.max(0, room));
   }
 
   /**
@@ -253,9 +245,9 @@ final class DiskPreparation {
    */
   Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
     checkRoom(candidate.device(), candidate.superblock().dataOffset());
-    Member found = Member.of(candidate, parts.watch());
-    parts.expected().add(found);
-    MemberSet set = parts.members().current();
+    Member found = Member.of(candidate, watch);
+    expected.add(found);
+    MemberSet set = members.current();
     placeBitmap(found, set);
     if (set.minus(attached).withNumber(found.devNumber()).isPresent()) {
       found.superblock(
@@ -267,7 +259,7 @@ final class DiskPreparation {
     if (byBitmap) {
       adoptBits(candidate);
     }
-    if (!parts.isShared()) { // else each node writes its own when the change is made
+    if (!cluster.isShared()) { // else each node writes its own when the change is made
       if (!byBitmap) {
         lacksAll(candidate);
       }
@@ -279,12 +271,12 @@ final class DiskPreparation {
 
   /** The bitmap lies where the others have it, also if this disk was away when it was made. */
   private void placeBitmap(Member found, MemberSet set) throws ArrayException {
-    if (parts.kind() == BitmapKind.NONE) {
+    if (kind == BitmapKind.NONE) {
       return;
     }
     Superblock like = set.superblock();
     Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
-    SectorRange area = parts.slotArea(own).range();
+    SectorRange area = areas.slotArea(own).range();
     long log = own.superOffset() + own.bblogOffset();
     boolean overLog =
         own.bblogSize() > 0 && area.overlaps(SectorRange.ofLength(log, own.bblogSize()));
@@ -332,25 +324,23 @@ final class DiskPreparation {
   }
 
   private boolean areMissedWritesKnown(Candidate candidate, Traces traces) throws IOException {
-    WriteIntentBitmap bitmap = parts.bitmap();
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
     boolean own =
         !headers.isEmpty()
             && headers.getFirst() instanceof BitmapHeaderRead.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
-    return parts.kind() != BitmapKind.NONE
+    return kind != BitmapKind.NONE
         && own
-        && candidate.superblock().size() == parts.members().current().sizeSectors()
+        && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
         && traces.isCoveredNow( // it may be an older state of the disk that dropped out
-            candidate,
-            Candidate.read(parts.members().current().inSync().getFirst().member().device()));
+            candidate, Candidate.read(members.current().inSync().getFirst().member().device()));
   }
 
   /** The highest events at which any node has cleared a bit. */
   private long eventsCleared() throws IOException {
-    long own = parts.bitmap().header().eventsCleared();
-    return parts.isShared() ? Math.max(own, parts.storage().eventsClearedByOthers()) : own;
+    long own = bitmap.header().eventsCleared();
+    return cluster.isShared() ? Math.max(own, storage.eventsClearedByOthers()) : own;
   }
 
   /**
@@ -369,23 +359,23 @@ final class DiskPreparation {
     try {
       for (int slot = 0; slot < headers.size(); slot++) {
         if (headers.get(slot) instanceof BitmapHeaderRead.Valid) {
-          SlotStorage.loadSlot(candidate, slot, parts.bitmap(), true);
+          SlotStorage.loadSlot(candidate, slot, bitmap, true);
         }
       }
-      parts.bitmap().rewriteAll();
+      bitmap.rewriteAll();
     } finally {
-      parts.syncGate().wake(); // the disk may not come back after all, and the chunks are needed
+      syncGate.wake(); // the disk may not come back after all, and the chunks are needed
     }
   }
 
   /** The vacant slots; this node's own is written before the member is activated. */
   private void writeSlots(Member member) throws IOException {
-    if (parts.kind() == BitmapKind.NONE) {
+    if (kind == BitmapKind.NONE) {
       return;
     }
-    BitmapHeader header = parts.bitmap().header();
-    int slots = parts.kind() == BitmapKind.CLUSTERED ? header.nodes() : 1;
-    BitmapArea area = SlotStorage.area(member.superblock(), parts.bitmap().geometry(), slots);
+    BitmapHeader header = bitmap.header();
+    int slots = kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
+    BitmapArea area = SlotStorage.area(member.superblock(), bitmap.geometry(), slots);
     BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
     EmptySlot.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
   }

@@ -9,17 +9,20 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** Whether and how a disk comes back that was a member of the array before. */
 final class DiskReturn {
   private final MemberChanges members;
-  private final ArrayParts parts;
+  private final UUID uuid;
+  private final ClusterPort cluster;
   private final DiskPreparation preparation;
 
-  DiskReturn(ArrayParts parts, DiskPreparation preparation) {
-    this.members = parts.members();
-    this.parts = parts;
+  DiskReturn(UUID uuid, MemberChanges members, ClusterPort cluster, DiskPreparation preparation) {
+    this.members = members;
+    this.uuid = uuid;
+    this.cluster = cluster;
     this.preparation = preparation;
   }
 
@@ -29,7 +32,7 @@ final class DiskReturn {
    *
    * @param attached the faulty member that the disk is; null if the array let go of it
    */
-  MemberChanges.Step step(Candidate candidate, Member attached, Members.ReturnGuard guard)
+  MemberChanges.Step step(Candidate candidate, Member attached, ReturnGuard guard)
       throws IOException {
     int role = checkReturn(candidate, attached);
     Traces traces = Traces.read(List.of(candidate)); // which are written over here
@@ -41,7 +44,7 @@ final class DiskReturn {
     return now -> {
       boolean vacant =
           vacantRole(now, role) == role
-              && (!parts.isShared() || vacantRole(members.current(), role) == role);
+              && (!cluster.isShared() || vacantRole(members.current(), role) == role);
       if (!vacant) {
         throw ArrayException.failed("role " + role + " was taken meanwhile");
       }
@@ -51,7 +54,7 @@ final class DiskReturn {
             "number %d was given to another disk meanwhile; try again"
                 .formatted(member.devNumber()));
       }
-      if (parts.isShared() && !isAsBefore(candidate)) {
+      if (cluster.isShared() && !isAsBefore(candidate)) {
         throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
       }
       if (known.get() == null) {
@@ -59,7 +62,7 @@ final class DiskReturn {
         known.set(preparation.isKnownToBitmap(candidate, traces));
         member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
         // Until now, another node may have been using the disk.
-        if (parts.isShared() && !known.get() && member.resumeOffset() == 0) {
+        if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
           DiskPreparation.lacksAll(candidate);
         }
       }
@@ -136,7 +139,7 @@ final class DiskReturn {
       return Optional.empty();
     }
     boolean ours =
-        candidate.superblock().setUuid().equals(parts.uuid()) && candidate.superblock().isActive();
+        candidate.superblock().setUuid().equals(uuid) && candidate.superblock().isActive();
     return ours ? Optional.of(candidate) : Optional.empty();
   }
 

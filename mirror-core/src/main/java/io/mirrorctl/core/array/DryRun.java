@@ -18,14 +18,19 @@ public final class DryRun {
   private final DiskPreparation preparation;
   private final DiskReturn returns;
   private final MemberChanges members;
-  private final ArrayParts parts;
+  private final ArrayAccess access;
 
-  DryRun(Members disks, DiskPreparation preparation, DiskReturn returns, ArrayParts parts) {
+  DryRun(
+      Members disks,
+      DiskPreparation preparation,
+      DiskReturn returns,
+      ArrayAccess access,
+      MemberChanges members) {
     this.disks = disks;
     this.preparation = preparation;
     this.returns = returns;
-    this.members = parts.members();
-    this.parts = parts;
+    this.members = members;
+    this.access = access;
   }
 
   /** How a disk would come into the array. */
@@ -53,7 +58,7 @@ public final class DryRun {
    * @param device may be open read-only
    */
   public Entry addInPlace(BlockDevice device, boolean force) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     Member old = disks.find(device.name()).member();
     Optional<ArrayException> writesInFlight = old.device().stillOut();
     if (writesInFlight.isPresent()) {
@@ -71,7 +76,7 @@ public final class DryRun {
   }
 
   private void checkNew(BlockDevice device, boolean force) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     disks.checkUnknown(device);
     preparation.check(device, force);
     preparation.checkRoom(device);
@@ -79,7 +84,7 @@ public final class DryRun {
 
   /** See {@link Members#reAdd(BlockDevice)}. */
   public Entry reAdd(BlockDevice device) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     disks.checkUnknown(device);
     Candidate former = returns.checkFormerMember(device);
     int _ = returns.checkReturn(former, null);
@@ -89,7 +94,7 @@ public final class DryRun {
 
   /** See {@link Members#reAdd(String)}. */
   public Entry reAdd(String disk) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     Leg leg = disks.findFaulty(disk);
     Candidate candidate = DiskProof.read(leg.member(), members.current());
     int _ = returns.checkReturn(candidate, leg.member());
@@ -112,7 +117,7 @@ public final class DryRun {
 
   /** See {@link Members#replaceWithSpare}. */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     Leg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
     var _ = Members.replacing(members.current(), old, disks.find(spare).member());
@@ -120,7 +125,7 @@ public final class DryRun {
 
   /** See {@link Members#remove}. */
   public void remove(String disk) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     Optional<Leg> leg = members.current().find(disks.identify(disk).uuid());
     if (leg.isPresent()) {
       var _ = Members.without(members.current(), leg.get());
@@ -129,14 +134,14 @@ public final class DryRun {
 
   /** See {@link Members#growMembers}. */
   public void growMembers(int count) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     Members.checkCount(count);
     var _ = Members.withRaidDisks(members.current(), count);
   }
 
   /** See {@link Members#growSize}. */
   public void growSize(long sectors, boolean force) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     var _ = disks.resizing().check(members.current(), sectors, force);
   }
 }

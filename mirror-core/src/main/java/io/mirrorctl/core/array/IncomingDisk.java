@@ -39,11 +39,6 @@ final class IncomingDisk {
     return announced;
   }
 
-  /** An announcement lists no member, not even its own disk: no array ever wrote it. */
-  static boolean isAnnouncement(Superblock superblock) {
-    return superblock.events() == 0 && superblock.devRoles().isEmpty();
-  }
-
   Member member() {
     return member;
   }
@@ -82,7 +77,7 @@ final class IncomingDisk {
     } catch (ArrayException another) {
       return false;
     }
-    return isAnnouncement(own)
+    return Superblocks.isAnnouncement(own)
         && own.setUuid().equals(member.superblock().setUuid())
         && own.deviceUuid().equals(member.uuid());
   }

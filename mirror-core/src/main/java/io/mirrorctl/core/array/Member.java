@@ -258,7 +258,7 @@ final class Member {
   /** For callers that cut a request to whole sectors before a member with larger ones came in. */
   private void readAround(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
-    ArrayData.inPieces(
+    Pieces.forEach(
         start,
         start + into.remaining(),
         AROUND_BYTES,

@@ -41,6 +41,9 @@ import org.jspecify.annotations.Nullable;
  * new ones are sent to a disk that was given up, those are no more than its users had under way.
  */
 final class MemberDevice extends DiskWrapper {
+  /** The cause of failure of a disk whose server is shutting down. */
+  static final String SERVER_STOPPING = "its disk server announced a shutdown";
+
   private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
 
   /** What was sent to a disk that works is answered in this time. */
@@ -307,7 +310,7 @@ final class MemberDevice extends DiskWrapper {
   /** An announced shutdown counts, so that the disk is neither relied on nor re-added. */
   @Override
   public Optional<String> trouble() {
-    return stopping ? Optional.of(PlannedStops.CAUSE) : super.trouble();
+    return stopping ? Optional.of(SERVER_STOPPING) : super.trouble();
   }
 
   /** Returns whether the disk is in use and connected, and no failure or shutdown is known. */

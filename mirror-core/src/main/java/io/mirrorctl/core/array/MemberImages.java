@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import com.google.common.collect.Maps;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockValues;
 import java.io.IOException;
@@ -15,6 +16,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.SortedMap;
 import java.util.TreeMap;
+import java.util.concurrent.Executor;
 
 /**
  * What each in-sync member holds in a range, until it is closed. Its user holds the range, and a
@@ -23,63 +25,65 @@ import java.util.TreeMap;
  * <p>Threading: one thread.
  */
 final class MemberImages implements AutoCloseable {
-  private final ArrayParts parts;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final SectorRange range;
   private final Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
   private boolean isHole;
 
-  private MemberImages(ArrayParts parts, SectorRange range) {
-    this.parts = parts;
+  private MemberImages(SectorRange range) {
+
     this.range = range;
   }
 
-  /**
-   * Reads all members that hold the range. What one cannot read is mended from another, so its
-   * image is whole all the same.
-   *
-   * @param skipsHole whether there are to be no images if it is a hole on all of them
-   */
-  static MemberImages read(
-      ArrayParts parts, ReadRepair repair, SectorRange range, boolean skipsHole)
-      throws IOException {
-    var copies = new MemberImages(parts, range);
-    boolean read = false;
-    try {
-      for (Legs.Failure failure : copies.readAll(skipsHole)) {
-        repair.readInWindow(
-            failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
-      }
-      read = true;
-      return copies;
-    } finally {
-      if (!read) {
-        copies.close();
+  /** Reads the images of ranges from the members of one array. */
+  record Reader(MemberChanges members, IoGate gate, ReadRepair repair, Executor io) {
+    /**
+     * Reads all members that hold the range. What one cannot read is mended from another, so its
+     * image is whole all the same.
+     *
+     * @param skipsHole whether there are to be no images if it is a hole on all of them
+     */
+    MemberImages read(SectorRange range, boolean skipsHole) throws IOException {
+      var copies = new MemberImages(range);
+      boolean read = false;
+      try {
+        for (Legs.Failure failure : readAll(copies, skipsHole)) {
+          repair.readInWindow(
+              failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
+        }
+        read = true;
+        return copies;
+      } finally {
+        if (!read) {
+          copies.close();
+        }
       }
     }
-  }
 
-  private List<Legs.Failure> readAll(boolean skipsHole) throws IOException {
-    int length = (int) range.lengthBytes();
-    parts.gate().enter();
-    try {
-      List<Leg> legs =
-          parts.members().readable().stream()
-              .filter(leg -> leg.member().canRead(range.startBytes(), length))
-              .toList();
-      isHole =
-          skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
-      if (isHole) {
-        return List.of(); // equal, and nothing in them that could be unreadable
+    private List<Legs.Failure> readAll(MemberImages copies, boolean skipsHole) throws IOException {
+      SectorRange range = copies.range;
+      int length = (int) range.lengthBytes();
+      gate.enter();
+      try {
+        List<Leg> legs =
+            members.readable().stream()
+                .filter(leg -> leg.member().canRead(range.startBytes(), length))
+                .toList();
+        copies.isHole =
+            skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
+        if (copies.isHole) {
+          return List.of(); // equal, and nothing in them that could be unreadable
+        }
+        for (Leg leg : legs) {
+          copies.images.put(leg, copies.buffers.acquire(length));
+        }
+        return Legs.run(
+            legs,
+            leg -> leg.member().read(range.startBytes(), copies.images.get(leg).duplicate()),
+            io);
+      } finally {
+        gate.exit();
       }
-      for (Leg leg : legs) {
-        images.put(leg, parts.buffers().acquire(length));
-      }
-      return Legs.run(
-          legs,
-          leg -> leg.member().read(range.startBytes(), images.get(leg).duplicate()),
-          parts.env().io());
-    } finally {
-      parts.gate().exit();
     }
   }
 
@@ -180,7 +184,7 @@ final class MemberImages implements AutoCloseable {
 
   @Override
   public void close() {
-    images.values().forEach(parts.buffers()::release);
+    images.values().forEach(buffers::release);
     images.clear();
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import static com.google.common.collect.ImmutableList.toImmutableList;
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
@@ -249,5 +250,12 @@ final class MemberSet {
 
   MemberSet withSize(long nextSectors) {
     return new MemberSet(legs, raidDisks, nextSectors, events);
+  }
+
+  /** Returns the in-sync members in the form in which the cluster records them. */
+  ClusterPort.InSyncMembers inSyncMembers() {
+    return new ClusterPort.InSyncMembers(
+        events(),
+        inSync().stream().map(Leg::member).collect(toImmutableMap(Member::uuid, Member::disk)));
   }
 }

@@ -38,7 +38,13 @@ import java.util.concurrent.atomic.AtomicReference;
 public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
 
-  private final ArrayParts parts;
+  private final ArrayAccess access;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SyncGate syncGate;
+  private final CommandLock commands;
+  private final DiskWatch watch;
+  private final ExpectedDisks expected;
   private final MemberChanges members;
   private final ClusterPort cluster;
   private final RemovedDisks removed;
@@ -49,25 +55,41 @@ public final class Members {
   private final Env env;
 
   Members(
-      ArrayParts parts,
+      ArrayAccess access,
+      LargestSector unit,
+      MemberChanges members,
+      RangeLock ranges,
+      SyncGate syncGate,
+      CommandLock commands,
+      DiskWatch watch,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env,
       RemovedDisks removed,
       ArrayControl control,
-      Checksums checksums,
-      ArrayRedo redo) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.cluster = parts.cluster();
+      DiskPreparation preparation,
+      DiskReturn returns,
+      Resizing resizing) {
+    this.access = access;
+    this.unit = unit;
+    this.ranges = ranges;
+    this.syncGate = syncGate;
+    this.commands = commands;
+    this.watch = watch;
+    this.expected = expected;
+    this.members = members;
+    this.cluster = cluster;
     this.removed = removed;
     this.control = control;
-    this.preparation = new DiskPreparation(parts, checksums);
-    this.returns = new DiskReturn(parts, preparation);
-    this.resizing = new Resizing(parts, checksums, redo);
-    this.env = parts.env();
+    this.preparation = preparation;
+    this.returns = returns;
+    this.resizing = resizing;
+    this.env = env;
   }
 
   /** Looks whether a change would be refused, without making it. */
   public DryRun dryRun() {
-    return new DryRun(this, preparation, returns, parts);
+    return new DryRun(this, preparation, returns, access, members);
   }
 
   /**
@@ -76,7 +98,7 @@ public final class Members {
    * missing.
    */
   public void fail(String disk) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     DiskId id = identify(disk);
     do {
       Optional<Leg> leg = members.current().find(id.uuid());
@@ -132,13 +154,13 @@ public final class Members {
     checkOthersAnswer(member);
     member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
-    parts.watch().hurry(); // clients wait for the change, which asks the others again
+    watch.hurry(); // clients wait for the change, which asks the others again
     try {
       member.failed(FailureCause.OPERATOR);
       members.change(failing);
       failed = true;
     } finally {
-      parts.watch().relax();
+      watch.relax();
       if (!failed) {
         member.device().dismiss(null);
         member.clearFailureCause();
@@ -159,7 +181,7 @@ public final class Members {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not answer, and without %s no other disk has all data; if it is %s that is broken, mirrorctl fail %s %s"
-              .formatted(silent, failing.disk(), silent, parts.name(), ShellWord.of(silent)));
+              .formatted(silent, failing.disk(), silent, access.name(), ShellWord.of(silent)));
     }
   }
 
@@ -229,8 +251,8 @@ public final class Members {
 
   /** Lets go of a faulty member or a spare, on every node; its device is closed. */
   public void remove(String disk) throws IOException {
-    parts.command(() -> {
-      parts.checkWritable();
+    commands.run(() -> {
+      access.checkWritable();
       DiskId id = identify(disk);
       boolean _ =
           cancelReAdd(id, FailureCause.REMOVED); // A member that is in use is refused below.
@@ -243,7 +265,7 @@ public final class Members {
 
   /** Takes an unused member out of the set and closes it. */
   void detach(Leg leg) throws IOException {
-    parts.command(() -> {
+    commands.run(() -> {
       members.change(set -> without(set, leg));
       removed.letGo(leg.member());
     });
@@ -274,7 +296,7 @@ public final class Members {
    * @param patience asked when a node that has the array in use does not find the disk
    */
   public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
-    BlockDevice disk = parts.watch().guard(device);
+    BlockDevice disk = watch.guard(device);
     Optional<Candidate> former = returns.formerMember(disk);
     if (former.isPresent() && !force) {
       reAdd(disk, patience);
@@ -295,20 +317,9 @@ public final class Members {
     reAdd(disk, ReturnGuard.NONE);
   }
 
-  /** Additional checks for a re-add that no operator has requested. They refuse by throwing. */
-  interface ReturnGuard {
-    ReturnGuard NONE = new ReturnGuard() {};
-
-    /** Checks the disk before anything is written to it. */
-    default void inspect(Candidate disk, boolean coveredByBitmap) throws IOException {}
-
-    /** Checks that the re-add is still wanted, while no other node can change the members. */
-    default void confirm() throws IOException {}
-  }
-
   void reAdd(String disk, ReturnGuard guard) throws IOException {
-    parts.command(() -> {
-      parts.checkWritable();
+    commands.run(() -> {
+      access.checkWritable();
       Leg leg = findFaulty(disk);
       Candidate same = DiskProof.read(leg.member(), members.current());
       var _ = members.change(returns.step(same, leg.member(), guard));
@@ -333,11 +344,11 @@ public final class Members {
   }
 
   void reAdd(BlockDevice device, SearchTime patience, ReturnGuard guard) throws IOException {
-    BlockDevice disk = parts.watch().guard(device);
+    BlockDevice disk = watch.guard(device);
     asking(
         patience,
         () -> {
-          parts.checkWritable();
+          access.checkWritable();
           checkUnknown(disk);
           change(disk, returns.step(returns.checkFormerMember(disk), null, guard));
         });
@@ -358,7 +369,7 @@ public final class Members {
     Leg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
     takeIn(
-        parts.watch().guard(device),
+        watch.guard(device),
         force,
         patience,
         (set, member) ->
@@ -372,7 +383,7 @@ public final class Members {
 
   private void takeIn(BlockDevice device, boolean force, SearchTime patience, Place place)
       throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     checkUnknown(device);
     preparation.check(device, force);
     var prepared = new AtomicReference<IncomingDisk>();
@@ -411,13 +422,13 @@ public final class Members {
    */
   private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
-    if (sector <= parts.unit().bytes()) {
+    if (sector <= unit.bytes()) {
       members.change(step);
       return;
     }
-    try (var _ = parts.syncGate().hold();
-        var _ = parts.ranges().acquire(new SectorRange(0, Long.MAX_VALUE))) {
-      parts.unit().riseTo(sector);
+    try (var _ = syncGate.hold();
+        var _ = ranges.acquire(new SectorRange(0, Long.MAX_VALUE))) {
+      unit.riseTo(sector);
       members.change(step);
     }
   }
@@ -444,7 +455,7 @@ public final class Members {
     boolean made = false;
     while (!made) {
       try {
-        parts.command(change);
+        commands.run(change);
         made = true;
       } catch (RefusedElsewhere e) {
         if (!e.isUnseen()) {
@@ -457,8 +468,8 @@ public final class Members {
 
   /** As {@link #replace(String, BlockDevice, boolean)}, with a spare the array has already. */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
-    parts.command(() -> {
-      parts.checkWritable();
+    commands.run(() -> {
+      access.checkWritable();
       Leg old = find(oldDisk);
       checkReplaceable(old, oldDisk);
       Leg with = find(spare);
@@ -510,8 +521,8 @@ public final class Members {
 
   /** Sets how many members the array is to have; spares take new roles. */
   public void growMembers(int count) throws IOException {
-    parts.command(() -> {
-      parts.checkWritable();
+    commands.run(() -> {
+      access.checkWritable();
       checkCount(count);
       members.change(set -> withRaidDisks(set, count));
     });
@@ -559,7 +570,7 @@ public final class Members {
    *     need not be copied
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    parts.command(() -> resizing.resize(sectors, force, assumeClean));
+    commands.run(() -> resizing.resize(sectors, force, assumeClean));
   }
 
   Resizing resizing() {
@@ -596,11 +607,11 @@ public final class Members {
     if (!leg.isFaulty()) {
       throw ArrayException.failed(disk + " is " + leg.state().word() + ", not faulty");
     }
-    if (parts.expected().waits().stream()
+    if (expected.waits().stream()
         .anyMatch(wait -> wait instanceof ArrayWait.OtherDisk other && other.disk().equals(disk))) {
       throw ArrayException.refused(
           "%s is not the disk that it was; if disks were swapped, reconnect the correct one. If this is its replacement, run mirrorctl add %s %s"
-              .formatted(disk, parts.name(), ShellWord.of(disk)));
+              .formatted(disk, access.name(), ShellWord.of(disk)));
     }
     leg.member().device().takeBack();
     leg.member().device().acknowledgeLoss(); // what was not flushed before it failed has its bits
@@ -613,6 +624,27 @@ public final class Members {
     return set.first(member -> member.disk().equals(disk))
         .orElseThrow(() ->
             ArrayException.failed(
-                "%s is not in array %s, which has %s".formatted(disk, parts.name(), all)));
+                "%s is not in array %s, which has %s".formatted(disk, access.name(), all)));
+  }
+
+  /** Returns the commands for automatic re-adds, which are not part of the API. */
+  ReAddCommands reAddCommands() {
+    return new ReAddCommands() {
+      @Override
+      public void reAdd(String disk, ReturnGuard guard) throws IOException {
+        Members.this.reAdd(disk, guard);
+      }
+
+      @Override
+      public void reAdd(BlockDevice device, SearchTime timeout, ReturnGuard guard)
+          throws IOException {
+        Members.this.reAdd(device, timeout, guard);
+      }
+
+      @Override
+      public void detach(Leg leg) throws IOException {
+        Members.this.detach(leg);
+      }
+    };
   }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -13,24 +14,48 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 
 /**
  * An assembled RAID1 array on this node.
  *
- * <p>A conductor: the data path is {@link ArrayData}, changes of the member set go through {@link
- * MemberChanges}, disk management is {@link Members}, {@link SyncWork} reports what is to be copied
- * between members, and the resync package copies it; {@link ArrayUse} starts and stops it all. They
- * stand on {@link ArrayParts}.
+ * <p>This class creates the components of the packages below {@code internal}, connects them, and
+ * delegates to them. The description of this package lists the layers.
  *
  * <p>Threading: any thread. Failure: errors of single members are dealt with inside; an exception
  * means that the request was not carried out, or, for writes, that nothing is known about it.
  */
 public final class MirrorArray implements Closeable {
-  private final ArrayParts parts;
-  private final Checksums checksums;
+  // These components are package-private because tests inspect them.
+  final DiskWatch watch;
+  final MemberChanges members;
+  final SilentDisks silent;
+  final IoGate gate;
+  final SyncGate syncGate;
+  final RangeLock ranges = new RangeLock();
+  final SuspendList suspended;
+  final WriteIntentBitmap bitmap;
+  final ExpectedDisks expected;
+  final ReaderChoice readers;
+  final ArrayChecksums checksums;
+  final RedoReservation redo;
+
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final LargestSector unit;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final EventListeners events = new EventListeners();
+  private final MemberWrites writes;
   private final ArrayData data;
-  private final ArrayRedo redo;
+  private final AlignedRequests aligned;
+  private final StartedRequests started;
+  private final AtomicWrites atomic;
   private final RedoReplay replay;
   private final SyncWork sync;
   private final Scrubbing scrubbing;
@@ -41,58 +66,300 @@ public final class MirrorArray implements Closeable {
   private final Members disks;
   private final AutomaticReAdd reAdd;
 
-  /** Each part is built on those before it, and none knows this object. */
-  private MirrorArray(ArrayParts parts, Assembly assembly) {
-    var repair = new ReadRepair(parts);
-    var silent = new SilentDisks(parts);
+  /**
+   * Builds the components from the lowest layer to the highest. It performs no I/O, and no
+   * component knows this object.
+   */
+  private MirrorArray(
+      String name,
+      Assembly assembly,
+      ArrayOptions requested,
+      ClusterPort cluster,
+      DiskWatch watch,
+      Env env) {
+    boolean isShared = cluster.isShared();
+    ArrayOptions options = isShared ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
+    UUID uuid = assembly.identity().uuid();
+    this.access = new ArrayAccess(name, options.readOnly());
+    this.kind = assembly.kind();
+    this.sectorSize = assembly.sectorSize();
+    this.unit = new LargestSector(assembly.unit());
+    this.cluster = cluster;
+    this.watch = watch;
+    this.env = env;
+
+    // The set of members, and the locks in front of it.
+    this.gate = new IoGate(env.ticker());
+    this.members = new MemberChanges(assembly.members(), gate, cluster, !options.readOnly(), env);
+    this.suspended = new SuspendList(isShared, env.ticker());
+    this.syncGate = new SyncGate(cluster);
+    this.silent = new SilentDisks(members, gate, watch, cluster, env);
+    this.writes = new MemberWrites(new MemberWrite.Way(members, gate, suspended, env), events);
+    var commands = new CommandLock();
+    var halt = new ArrayHalt(gate, suspended);
+
+    // The metadata on the members.
+    boolean inMemory = kind == BitmapKind.NONE || options.readOnly();
+    var storage = new SlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
+    this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
+    boolean isAlone = !isShared && !options.readOnly();
+    var proof = new MemberProof(members, bitmap, cluster.slot(), isShared, isAlone);
+    this.expected = new ExpectedDisks(members, proof, isShared, events, env.ticker());
+    var areas = new MetadataAreas(kind, bitmap);
+    var superblocks = new Superblocks(kind, sectorSize, env);
+    superblocks.checksumsPending(assembly.expectsChecksums());
+    superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
+    superblocks.keepsRedo(assembly.plan().keepsRedo());
+    var proposed = new ProposedChange(watch, env);
+    members
+        .commits()
+        .writeBy(
+            new SetSwitch(
+                access,
+                kind,
+                members,
+                syncGate,
+                writes,
+                bitmap,
+                storage,
+                superblocks,
+                events,
+                cluster,
+                env,
+                proposed::made));
+    writes.afterLoss(bitmap::markDirtyUntracked);
+    storage.checkDisksBy(expected::check);
+
+    // The data path, with the checksums that verify it.
+    ReadSelection policy = ReadSelection.of(options.readPolicy());
+    this.readers = new ReaderChoice(policy, members, ranges, bitmap);
+    var repair =
+        new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
+    var images = new MemberImages.Reader(members, gate, repair, env.io());
+    this.checksums =
+        new ArrayChecksums(
+            access,
+            uuid,
+            kind,
+            members,
+            gate,
+            ranges,
+            syncGate,
+            commands,
+            writes,
+            bitmap,
+            superblocks,
+            events,
+            cluster,
+            env,
+            new DamageStorage(uuid, members, gate, writes, expected, areas::damageArea),
+            new KeptChecksumsFactory(
+                access, uuid, members, gate, writes, bitmap, storage, expected, cluster, env,
+                images));
+    var verifier = new ChecksumRequests(ranges, cluster, checksums);
+    this.data = verifiedData(repair, verifier);
+    this.aligned = new AlignedRequests(ranges, data);
+    this.started = new StartedRequests(members, gate, ranges, writes, watch, env, data, readers);
+
+    // Atomic writes.
+    this.redo =
+        new RedoReservation(
+            access, uuid, kind, members, ranges, bitmap, superblocks, cluster, data);
+    this.replay = new RedoReplay(redo, options, cluster, data);
+    this.atomic = new AtomicWrites(redo, name, ranges, halt, cluster, env, data);
+
+    // Copying and comparing.
+    this.sync =
+        new SyncWork(
+            unit,
+            members,
+            syncGate,
+            writes,
+            bitmap,
+            storage,
+            cluster,
+            new RangeCopy(
+                policy, unit, members, gate, ranges, writes, areas, cluster, env, repair,
+                checksums),
+            checksums);
+    this.scrubbing =
+        new Scrubbing(
+            policy,
+            unit,
+            members,
+            ranges,
+            writes,
+            bitmap,
+            images,
+            new BadBlockRepair(members, gate, repair),
+            checksums,
+            verifier);
+
+    // Start, stop, and the requests of other nodes.
     var removed = new RemovedDisks();
-    this.parts = parts;
-    this.checksums = new Checksums(parts, repair);
-    this.data = new ArrayData(parts, repair, checksums);
-    this.redo = new ArrayRedo(parts, data);
-    this.replay = new RedoReplay(redo, parts, data);
-    this.sync = new SyncWork(parts, new RangeCopy(parts, repair, checksums), checksums);
-    this.scrubbing = new Scrubbing(parts, repair, checksums);
-    this.note = new ArrayNote(parts);
-    this.stop = new ArrayStop(parts, data, redo, checksums);
-    this.use = new ArrayUse(parts, assembly, checksums, replay, stop, note, silent, data::requests);
+    this.note = new ArrayNote(access, uuid, members, writes, areas, expected, cluster, env);
+    this.stop =
+        new ArrayStop(
+            access,
+            kind,
+            sectorSize,
+            members,
+            writes,
+            bitmap,
+            superblocks,
+            cluster,
+            data,
+            redo,
+            checksums);
+    this.use =
+        new ArrayUse(
+            name,
+            uuid,
+            kind,
+            options,
+            members,
+            gate,
+            halt,
+            writes,
+            bitmap,
+            areas,
+            expected,
+            proposed,
+            events,
+            cluster,
+            env,
+            assembly,
+            checksums,
+            replay,
+            new ArrayStart(
+                kind, options, members, writes, bitmap, storage, superblocks, cluster, env),
+            stop,
+            note::seal,
+            silent,
+            data::requests);
     this.control =
-        new SharedControl(parts, removed, checksums, new RedoTakeover(redo, parts, data), use);
-    this.disks = new Members(parts, removed, control, checksums, redo);
+        new SharedControl(
+            unit,
+            members,
+            gate,
+            ranges,
+            suspended,
+            syncGate,
+            halt,
+            writes,
+            bitmap,
+            storage,
+            superblocks,
+            watch,
+            expected,
+            proposed,
+            cluster,
+            env,
+            removed,
+            checksums,
+            new RedoTakeover(redo, ranges, suspended, data),
+            use);
+
+    // Disk management.
+    var preparation =
+        new DiskPreparation(
+            name,
+            uuid,
+            kind,
+            sectorSize,
+            unit,
+            members,
+            syncGate,
+            bitmap,
+            storage,
+            areas,
+            watch,
+            expected,
+            cluster,
+            env,
+            checksums);
+    this.disks =
+        new Members(
+            access,
+            unit,
+            members,
+            ranges,
+            syncGate,
+            commands,
+            watch,
+            expected,
+            cluster,
+            env,
+            removed,
+            control,
+            preparation,
+            new DiskReturn(uuid, members, cluster, preparation),
+            new Resizing(
+                access,
+                kind,
+                unit,
+                members,
+                ranges,
+                syncGate,
+                bitmap,
+                storage,
+                superblocks,
+                cluster,
+                checksums,
+                redo));
     var upkeep =
         new FailureRecordUpkeep(
-            parts.members(),
+            members,
             Absentees.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
-            parts.cluster().otherSlots().isEmpty(),
-            parts.options().run() && parts.options().force());
+            cluster.otherSlots().isEmpty(),
+            options.run() && options.force());
     this.reAdd =
         new AutomaticReAdd(
-            parts.name(),
-            parts.members(),
-            disks,
+            name,
+            members,
+            disks.reAddCommands(),
             upkeep,
-            parts.cluster(),
-            () -> parts.watch().isClosing() || parts.gate().isClosed(),
-            parts.env());
+            cluster,
+            () -> watch.isClosing() || gate.isClosed(),
+            env);
 
-    // all calls from a part to one that is built on it
-    parts.suspended().onChange(checksums.damage()::windowsChanged);
+    // The callbacks from lower layers to higher ones.
+    suspended.onChange(checksums.damage()::windowsChanged);
     repair.verifyBy(() -> checksums.kept().map(KeptChecksums::verifier));
-    parts.storage().beforeFlush(checksums::writeMarks);
-    parts.expected().whenLost(use::taken, use::overruled);
-    parts.events().listen(note::happened);
-    parts.watch().judgedBy(silent::judge);
+    storage.beforeFlush(checksums::writeMarks);
+    expected.whenLost(use::taken, use::overruled);
+    events.listen(note::happened);
+    watch.judgedBy(silent::judge);
+  }
+
+  /** Builds the data path and connects its verification interfaces to the checksums. */
+  private ArrayData verifiedData(ReadRepair repair, ChecksumRequests verifier) {
+    Supplier<Optional<KeptChecksums>> unshared =
+        cluster.isShared() ? Optional::empty : checksums::kept;
+    var guard = new ClientGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
+    var misreads = new MisreadDetector(unshared, verifier, checksums.wrongData());
+    var extents = new VerifiedExtents(members, gate, checksums::kept, cluster.isShared());
+    var account =
+        new CountedWrite.Account(
+            new AtomicLong(),
+            syncGate::wake,
+            events,
+            range -> {
+              misreads.written(range);
+              checksums.damage().rewritten(range);
+            });
+    return new ArrayData(
+        members, gate, ranges, writes, bitmap, unit, account, readers, repair, verifier, guard,
+        misreads, extents);
   }
 
   private void watchDiskServers() {
-    BooleanSupplier reAdds = () -> reAdd().isActive() && parts.kind() != BitmapKind.NONE;
+    BooleanSupplier reAdds = () -> reAdd().isActive() && kind != BitmapKind.NONE;
 
-    var stops =
-        new PlannedStops(parts.members(), parts.gate(), reAdds, reAdd()::status, parts.env());
-    var unreachable =
-        new UnreachableDisks(parts.members(), parts.cluster(), reAdds, parts.env().ticker());
-    parts.watch().whenStopping(stops::vote);
-    parts.watch().whenUnreachable(unreachable::check);
+    var stops = new PlannedStops(members, gate, reAdds, reAdd()::status, env);
+    var unreachable = new UnreachableDisks(members, cluster, reAdds, env.ticker());
+    watch.whenStopping(stops::vote);
+    watch.whenUnreachable(unreachable::check);
   }
 
   /**
@@ -111,8 +378,7 @@ public final class MirrorArray implements Closeable {
     List<MemberDevice> disks = devices.stream().map(watch::guard).toList();
     try {
       Assembly assembly = Assembly.read(name, disks, options, cluster, watch);
-      ArrayParts parts = ArrayParts.of(name, assembly, options, cluster, watch, env);
-      var array = new MirrorArray(parts, assembly);
+      var array = new MirrorArray(name, assembly, options, cluster, watch, env);
       array.start(assembly);
       return array;
     } catch (IOException | RuntimeException | Error e) {
@@ -123,10 +389,10 @@ public final class MirrorArray implements Closeable {
 
   private void start(Assembly assembly) throws IOException {
     assembly.leftOut().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
-    for (Leg leg : parts.members().current().legs()) {
-      parts.expected().add(leg.member());
+    for (Leg leg : members.current().legs()) {
+      expected.add(leg.member());
     }
-    assembly.loadBits(parts.bitmap());
+    assembly.loadBits(bitmap);
     use.begin(assembly);
     watchDiskServers();
   }
@@ -138,16 +404,13 @@ public final class MirrorArray implements Closeable {
 
   /** The name under which this node knows the array. */
   public String name() {
-    return parts.name();
+    return access.name();
   }
 
   /** What assembly found worth saying and is still so, for example which disks are stale. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
-    parts
-        .sectorSize()
-        .warning(name(), parts.unit().bytes(), parts.isShared())
-        .ifPresent(notices::add);
+    sectorSize.warning(name(), unit.bytes(), cluster.isShared()).ifPresent(notices::add);
     return notices.build();
   }
 
@@ -162,7 +425,16 @@ public final class MirrorArray implements Closeable {
 
   private BlockDevice device(int alignment) {
     return new ArrayDevice(
-        parts, data, new AtomicWrites(redo, parts, data), replay.cutOff(), alignment);
+        access,
+        sectorSize,
+        unit,
+        cluster,
+        data,
+        aligned,
+        started,
+        atomic,
+        replay.cutOff(),
+        alignment);
   }
 
   /**
@@ -175,12 +447,12 @@ public final class MirrorArray implements Closeable {
 
   /** The end of the array that is taken for {@link BlockDevice#writeAtomically}. */
   public ArrayRedo redo() {
-    return redo;
+    return new ArrayRedo(redo);
   }
 
   /** Whether the array has checksums, and what they have found. */
   public Checksums checksums() {
-    return checksums;
+    return new Checksums(checksums);
   }
 
   /** Returns the persistent findings of checks, reads and recoveries. */
@@ -205,7 +477,7 @@ public final class MirrorArray implements Closeable {
 
   /** Whether a write has failed in the last 10 seconds because no in-sync member had space. */
   public boolean isOutOfSpace() {
-    return parts.writes().isOutOfSpace();
+    return writes.isOutOfSpace();
   }
 
   /** What has to be copied between members. */
@@ -219,17 +491,17 @@ public final class MirrorArray implements Closeable {
   }
 
   public boolean isReadOnly() {
-    return parts.isReadOnly();
+    return access.isReadOnly();
   }
 
   /** Notifies this listener of all that happens from now on. */
   public void listen(ArrayEvent.Listener listener) {
-    parts.events().listen(listener);
+    events.listen(listener);
   }
 
   /** Notifies the listeners. An exception from a listener does not affect the caller. */
   public void happened(ArrayEvent event) {
-    parts.happened(event);
+    events.accept(event);
   }
 
   /** How many requests clients have made since assembly. */
@@ -240,12 +512,11 @@ public final class MirrorArray implements Closeable {
   /** What requests wait for at this moment, or would; empty if nothing is in their way. */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
-    parts.gate().held().ifPresent(waits::add);
-    waits.addAll(parts.suspended().waits());
-    waits.addAll(parts.expected().waits());
-    parts.members().unrecorded().ifPresent(waits::add);
-    parts
-        .bitmap()
+    gate.held().ifPresent(waits::add);
+    waits.addAll(suspended.waits());
+    waits.addAll(expected.waits());
+    members.unrecorded().ifPresent(waits::add);
+    bitmap
         .pagesUnderWay()
         .map(pages -> new ArrayWait.PagesUnderWay(pages.waiting(), pages.millis()))
         .ifPresent(waits::add);
@@ -254,17 +525,12 @@ public final class MirrorArray implements Closeable {
 
   /** Where other nodes copy at this moment, by slot: this one does not write there. */
   public Map<Integer, List<SectorRange>> windows() {
-    return parts.suspended().windows();
-  }
-
-  /** For tests. */
-  ArrayParts parts() {
-    return parts;
+    return suspended.windows();
   }
 
   /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
   public List<String> availableDisks() {
-    return parts.members().current().receiving().stream()
+    return members.current().receiving().stream()
         .map(Leg::member)
         .filter(member -> member.device().isAvailable())
         .map(Member::disk)
@@ -273,8 +539,7 @@ public final class MirrorArray implements Closeable {
 
   /** The array as it is now. */
   public ArrayStatus status() {
-    MemberSet set = parts.members().current();
-    BitmapKind kind = parts.kind();
+    MemberSet set = members.current();
     Superblock any = set.legs().getFirst().member().superblock();
     return new ArrayStatus(
         any.setUuid(),
@@ -282,17 +547,15 @@ public final class MirrorArray implements Closeable {
         set.sizeSectors(),
         set.events(),
         set.raidDisks(),
-        parts.isReadOnly(),
+        access.isReadOnly(),
         set.isDegraded(),
-        parts.sectorSize().logicalBlockSize(),
+        sectorSize.logicalBlockSize(),
         kind,
-        kind == BitmapKind.NONE ? 0 : parts.bitmap().geometry().chunkBytes(),
-        kind == BitmapKind.CLUSTERED
-            ? parts.bitmap().header().nodes()
-            : kind == BitmapKind.NONE ? 0 : 1,
-        parts.cluster().slot(),
-        parts.bitmap().dirtyChunks(),
-        parts.bitmap().neededChunks(),
+        kind == BitmapKind.NONE ? 0 : bitmap.geometry().chunkBytes(),
+        kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : kind == BitmapKind.NONE ? 0 : 1,
+        cluster.slot(),
+        bitmap.dirtyChunks(),
+        bitmap.neededChunks(),
         set.legs().stream().map(MirrorArray::status).collect(toImmutableList()));
   }
 
@@ -311,14 +574,14 @@ public final class MirrorArray implements Closeable {
 
   /** Pages of the bitmap written since the array was assembled, each to all members. */
   public long bitmapWrites() {
-    return parts.kind() == BitmapKind.NONE ? 0 : parts.bitmap().pagesWritten();
+    return kind == BitmapKind.NONE ? 0 : bitmap.pagesWritten();
   }
 
   /**
    * Clears the bits of chunks that are idle and equal on all members, instead of waiting for it.
    */
   public void clearIdleBits() throws IOException {
-    parts.bitmap().flushClean();
+    bitmap.flushClean();
   }
 
   /**
@@ -355,7 +618,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the logical sector size that the array presents to its clients, in bytes. */
   public int sectorBytes() {
-    return parts.sectorSize().bytes();
+    return sectorSize.bytes();
   }
 
   /**
@@ -390,12 +653,12 @@ public final class MirrorArray implements Closeable {
   public void close() throws IOException {
     aboutToClose();
     try (Closeable _ = use::end) {
-      if (!parts.isShared() && !parts.gate().isClosed()) {
+      if (!cluster.isShared() && !gate.isClosed()) {
         finishChecksums();
       }
     } finally {
-      if (!parts.isShared()) { // A shared array stores the causes before each change.
-        parts.members().failures().flush();
+      if (!cluster.isShared()) { // A shared array stores the causes before each change.
+        members.failures().flush();
       }
     }
   }
@@ -405,7 +668,7 @@ public final class MirrorArray implements Closeable {
    * #close} does this unless the array is shared; then it must precede the taking of the token.
    */
   public void finishChecksums() {
-    new FinalFill(checksums.work(), scrubbing, parts.cluster(), parts.env().ticker()).run();
+    new FinalFill(checksums.work(), scrubbing, cluster, env.ticker()).run();
   }
 
   /** Whether it was closed with all that its clients had written on stable storage. */
@@ -415,11 +678,11 @@ public final class MirrorArray implements Closeable {
 
   /** Whether its storage has lost what clients had written, and no flush was good since. */
   public boolean hasLost() {
-    return parts.writes().hasLost();
+    return writes.hasLost();
   }
 
   /** To be called before {@link #close}, if the caller first ends what may hang on a disk. */
   public void aboutToClose() {
-    parts.watch().closing();
+    watch.closing();
   }
 }

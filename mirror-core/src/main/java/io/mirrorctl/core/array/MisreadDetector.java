@@ -22,7 +22,8 @@ import java.util.function.Supplier;
 record MisreadDetector(
     Supplier<Optional<KeptChecksums>> checksums,
     ChecksumRequests requests,
-    Verifier.WrongData wrongData) {
+    Verifier.WrongData wrongData)
+    implements MisreadCheck {
   /** Notes a completed write whose range is still held. */
   void written(SectorRange range) {
     if (checksums.get().isPresent()) {
@@ -31,12 +32,14 @@ record MisreadDetector(
   }
 
   /** Returns the stamp for {@link #verify}. It must be taken before the read starts. */
-  long stamp(SectorRange range) {
+  @Override
+  public long stamp(SectorRange range) {
     return checksums.get().isPresent() ? wrongData.stamps().of(range) : -1;
   }
 
   /** Calls {@link ChecksumRequests#verify}, and attributes misread blocks to their sources. */
-  void verify(
+  @Override
+  public void verify(
       long offset, ByteBuffer data, boolean rangeHeld, List<ReaderChoice.Part> sources, long stamp)
       throws IOException {
     if (checksums.get().isEmpty()) {

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimRead;
 import java.io.IOException;
@@ -8,6 +9,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.UUID;
 
 /**
  * Whether the disks of a node are those that the other nodes of its cluster use. Copies of them
@@ -21,7 +23,10 @@ final class OthersDisks {
   /** As many in that time; fewer if this node's own I/O was held meanwhile, as others' was. */
   private static final long LOOKS = PATIENCE_MILLIS / ClaimWatch.LOOK_AGAIN.toMillis();
 
-  private final ArrayParts parts;
+  private final UUID uuid;
+  private final MemberChanges members;
+  private final MetadataAreas areas;
+  private final Env env;
   private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
   private final Map<Place, Seen> seen = new HashMap<>();
@@ -50,9 +55,12 @@ final class OthersDisks {
     NOTHING
   }
 
-  OthersDisks(ArrayParts parts) {
-    this.parts = parts;
-    this.cluster = parts.cluster();
+  OthersDisks(UUID uuid, MemberChanges members, MetadataAreas areas, ClusterPort cluster, Env env) {
+    this.uuid = uuid;
+    this.members = members;
+    this.areas = areas;
+    this.env = env;
+    this.cluster = cluster;
     this.claimant = cluster.claimant().orElseThrow();
   }
 
@@ -62,10 +70,10 @@ final class OthersDisks {
    * @throws ArrayException if one of them is another disk
    */
   void check() throws IOException {
-    List<Member> members = parts.members().current().receiving().stream().map(Leg::member).toList();
-    while (!members.isEmpty()) {
+    List<Member> pending = members.current().receiving().stream().map(Leg::member).toList();
+    while (!pending.isEmpty()) {
       Map<Member, Sight> sights = new HashMap<>();
-      for (Member member : members) {
+      for (Member member : pending) {
         sights.put(member, look(member));
         if (sights.get(member) == Sight.OTHER_DISK) {
           throw ArrayException.refused(
@@ -75,16 +83,16 @@ final class OthersDisks {
                   .formatted(member));
         }
       }
-      members = members.stream().filter(m -> sights.get(m) == Sight.NOT_YET_KNOWN).toList();
-      if (!members.isEmpty()) {
-        ClaimWatch.rest(parts.env(), "other nodes use the same disks");
+      pending = pending.stream().filter(m -> sights.get(m) == Sight.NOT_YET_KNOWN).toList();
+      if (!pending.isEmpty()) {
+        ClaimWatch.rest(env, "other nodes use the same disks");
       }
     }
   }
 
   /** One node that writes there is enough: the way of another one may be lost. */
   private Sight look(Member member) throws IOException {
-    Optional<ClaimArea> area = parts.claimArea(member);
+    Optional<ClaimArea> area = areas.claimArea(member);
     List<ClaimRead> reads;
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
@@ -103,7 +111,7 @@ final class OthersDisks {
   }
 
   private Sight look(Place place, long incarnation, ClaimRead read) throws IOException {
-    long now = parts.env().millis();
+    long now = env.millis();
     Seen before = seen.get(place);
     if (before != null && !before.read().equals(read) && isOf(incarnation, read)) {
       return Sight.SAME_DISK;
@@ -121,7 +129,7 @@ final class OthersDisks {
   private boolean isOf(long incarnation, ClaimRead read) {
     return read instanceof ClaimRead.Unsupported
         || ClaimWatch.block(read)
-            .filter(block -> block.array().equals(parts.uuid()))
+            .filter(block -> block.array().equals(uuid))
             .filter(block -> block.owner().incarnation() == incarnation)
             .isPresent();
   }

@@ -54,7 +54,9 @@ final class OwnershipClaims {
   /** As long as a member's time-out: what hangs longer is not waited for. */
   private static final Duration LAST_BEATS = Duration.ofSeconds(30);
 
-  private final ArrayParts parts;
+  private final MemberChanges members;
+  private final MetadataAreas areas;
+  private final ExpectedDisks expected;
   private final UUID array;
   private final int slot;
   private final ClusterPort.Claimant claimant;
@@ -99,13 +101,22 @@ final class OwnershipClaims {
    * @param claimant notified once, with the reason, when another owner has the array too: nothing
    *     may be written from then on
    */
-  OwnershipClaims(ArrayParts parts, ClusterPort.Claimant claimant) {
-    this.parts = parts;
-    this.array = parts.uuid();
-    this.slot = parts.cluster().slot();
+  OwnershipClaims(
+      UUID uuid,
+      MemberChanges members,
+      MetadataAreas areas,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env,
+      ClusterPort.Claimant claimant) {
+    this.members = members;
+    this.areas = areas;
+    this.expected = expected;
+    this.array = uuid;
+    this.slot = cluster.slot();
     this.claimant = claimant;
     this.owner = claimant.owner();
-    this.env = parts.env();
+    this.env = env;
     this.watch = new ClaimWatch(array, owner, env::millis);
   }
 
@@ -308,7 +319,7 @@ final class OwnershipClaims {
         return;
       }
       if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
-        parts.expected().check(place.leg(), ExpectedDisks.Look.CLOSE);
+        expected.check(place.leg(), ExpectedDisks.Look.CLOSE);
       }
       boolean unknown = false;
       for (Found other : others) {
@@ -410,8 +421,8 @@ final class OwnershipClaims {
 
   private List<Place> places() {
     List<Place> places = new ArrayList<>();
-    for (Leg leg : parts.members().current().legs()) {
-      Optional<ClaimArea> own = parts.claimArea(leg.member()).filter(area -> slot < area.slots());
+    for (Leg leg : members.current().legs()) {
+      Optional<ClaimArea> own = areas.claimArea(leg.member()).filter(area -> slot < area.slots());
       own.ifPresent(area -> places.add(new Place(leg, area)));
     }
     return places;

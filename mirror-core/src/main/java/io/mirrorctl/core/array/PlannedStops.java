@@ -25,7 +25,6 @@ import java.util.function.Supplier;
  * <p>Threading: any thread. One member is released at a time.
  */
 final class PlannedStops {
-  static final String CAUSE = "its disk server announced a shutdown";
 
   private static final System.Logger LOG = System.getLogger(PlannedStops.class.getName());
   private static final Duration RETRY = Duration.ofSeconds(1);
@@ -146,6 +145,6 @@ final class PlannedStops {
       return set;
     }
     member.failed(FailureCause.SHUTDOWN);
-    return set.with(member, leg -> leg.with(new MemberState.Faulty(CAUSE)));
+    return set.with(member, leg -> leg.with(new MemberState.Faulty(MemberDevice.SERVER_STOPPING)));
   }
 }

@@ -54,8 +54,8 @@ final class ProposedChange {
     if (!own.setUuid().equals(any.setUuid()) || !own.deviceUuid().equals(device)) {
       throw ArrayException.failed(disk.name() + " is not the disk that was announced");
     }
-    DiskPreparation.checkBlocks(disk, any.logicalBlockSize());
-    DiskPreparation.checkRoom(disk, own.dataOffset(), set.sizeSectors(), unit);
+    DiskFit.checkBlocks(disk, any.logicalBlockSize());
+    DiskFit.checkRoom(disk, own.dataOffset(), set.sizeSectors(), unit);
     boolean taken =
         set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
     if (taken) {

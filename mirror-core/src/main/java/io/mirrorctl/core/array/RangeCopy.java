@@ -1,10 +1,12 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
@@ -33,24 +35,44 @@ final class RangeCopy {
   /** How often a source may return different data before it is copied unverified. */
   private static final int MAX_ATTEMPTS = 3;
 
-  private final ArrayParts parts;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final MemberWrites writes;
+  private final MetadataAreas areas;
+  private final ClusterPort cluster;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final MemberChanges members;
   private final IoGate gate;
   private final ReadRepair repair;
-  private final Checksums checksums;
-  private final ReadPolicy policy;
+  private final ArrayChecksums checksums;
+  private final ReadSelection policy;
   private final LateData late;
   private final Executor io;
 
-  RangeCopy(ArrayParts parts, ReadRepair repair, Checksums checksums) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.gate = parts.gate();
+  RangeCopy(
+      ReadSelection policy,
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      MetadataAreas areas,
+      ClusterPort cluster,
+      Env env,
+      ReadRepair repair,
+      ArrayChecksums checksums) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.areas = areas;
+    this.cluster = cluster;
+    this.members = members;
+    this.gate = gate;
     this.repair = repair;
     this.checksums = checksums;
-    this.policy = parts.options().readPolicy();
-    this.late = new LateData(parts.cluster().late());
-    this.io = parts.env().io();
+    this.policy = policy;
+    this.late = new LateData(cluster.late());
+    this.io = env.io();
   }
 
   private enum Result {
@@ -91,15 +113,15 @@ final class RangeCopy {
   }
 
   private long pieceSectors() {
-    return Math.max(BadBlocks.PIECE_SECTORS, parts.unit().sectors());
+    return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
   }
 
   private Result copyAtOnce(SectorRange range, Predicate<Leg> wanted) throws IOException {
-    ByteBuffer buffer = parts.buffers().acquire((int) range.lengthBytes());
-    try (var _ = parts.ranges().acquire(range)) {
+    ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
+    try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       // a member with larger sectors may have come in since they were logged
-      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(parts.unit().sectors());
+      BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
       List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
       Result result = areLogged(lost, filled) ? Result.DONE : Result.CHANGED;
       for (SectorRange part : members.current().alike(all.without(lost))) {
@@ -114,7 +136,7 @@ final class RangeCopy {
       }
       return result;
     } finally {
-      parts.buffers().release(buffer);
+      buffers.release(buffer);
     }
   }
 
@@ -169,7 +191,8 @@ final class RangeCopy {
       return true;
     }
     List<Leg> inSync = members.readable();
-    if (!equalizes && (inSync.size() < 2 || (!parts.isShared() && Blocks.areAllKnown(expected)))) {
+    if (!equalizes
+        && (inSync.size() < 2 || (!cluster.isShared() && Blocks.areAllKnown(expected)))) {
       return false;
     }
     gate.enter();
@@ -182,13 +205,13 @@ final class RangeCopy {
 
   /** Reconciles the in-sync members in a range that is not copied. */
   void reconcile(KeptChecksums kept, SectorRange range) throws IOException {
-    ArrayData.inPieces(
+    Pieces.forEach(
         range.startBytes(),
         range.startBytes() + range.lengthBytes(),
-        ReadPolicy.UNIT_BYTES,
+        ReadSelection.UNIT_BYTES,
         (at, length) -> {
           SectorRange piece = SectorRange.coveringBytes(at, length);
-          try (var _ = parts.ranges().acquire(piece)) {
+          try (var _ = ranges.acquire(piece)) {
             for (SectorRange part : members.current().alike(BadBlockLog.of(piece))) {
               var _ = reconcileHeld(kept, part, true);
             }
@@ -266,7 +289,7 @@ final class RangeCopy {
   private Result ended(List<Legs.Failure> failures, Map<Member, BadBlockLog> overwritten)
       throws IOException {
     if (!failures.isEmpty()) {
-      failures.forEach(parts.writes()::lose);
+      failures.forEach(writes::lose);
       return Result.CHANGED;
     }
     members.unlog(overwritten);
@@ -347,7 +370,7 @@ final class RangeCopy {
 
   private boolean canLog(Member member) {
     Superblock own = member.superblock();
-    return own.has(Feature.CLUSTERED) ? member.allowLog(parts.slotArea(own)) : member.logsLacks();
+    return own.has(Feature.CLUSTERED) ? member.allowLog(areas.slotArea(own)) : member.logsLacks();
   }
 
   private static boolean isAlone(MemberSet set, Leg leg) {
@@ -376,7 +399,7 @@ final class RangeCopy {
   }
 
   private Optional<Leg> reader(MemberSet set, SectorRange range, Predicate<Leg> usable) {
-    return policy.choose(set, range.startBytes() / ReadPolicy.UNIT_BYTES, false, usable);
+    return policy.choose(set, range.startBytes() / ReadSelection.UNIT_BYTES, false, usable);
   }
 
   private static void zero(Leg leg, SectorRange range) throws IOException {

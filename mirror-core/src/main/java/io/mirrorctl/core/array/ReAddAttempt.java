@@ -12,7 +12,7 @@ import java.util.function.Predicate;
  * One automatic re-add of a disk. It makes the same checks as the {@code re-add} command, and also
  * refuses a disk that is not exactly as its recorded failure left it.
  */
-final class ReAddAttempt implements Members.ReturnGuard {
+final class ReAddAttempt implements ReturnGuard {
   private final DiskHistory history;
   private final MemberChanges members;
   private final ClusterPort cluster;

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -13,6 +14,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
@@ -25,24 +27,41 @@ import org.jspecify.annotations.Nullable;
  * read-only array nothing is mended.
  */
 final class ReadRepair {
-  private final ArrayParts parts;
+  private final RangeLock ranges;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final Consumer<ArrayEvent> events;
+  private final ClusterPort cluster;
   private final MemberChanges members;
   private final IoGate gate;
   private final ArrayOptions options;
   private final LargestSector unit;
 
-  private volatile Supplier<Optional<Verifier>> verifier = Optional::empty;
+  private volatile Supplier<Optional<ReplacementCheck>> verifier = Optional::empty;
 
-  ReadRepair(ArrayParts parts) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.gate = parts.gate();
-    this.options = parts.options();
-    this.unit = parts.unit();
+  ReadRepair(
+      ArrayOptions options,
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster) {
+    this.ranges = ranges;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.events = events;
+    this.cluster = cluster;
+    this.members = members;
+    this.gate = gate;
+    this.options = options;
+    this.unit = unit;
   }
 
   /** Sets the verifier of replacement data, which exists while the array has checksums. */
-  void verifyBy(Supplier<Optional<Verifier>> current) {
+  void verifyBy(Supplier<Optional<ReplacementCheck>> current) {
     verifier = current;
   }
 
@@ -55,16 +74,16 @@ final class ReadRepair {
   void read(Legs.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     if (rangeHeld) {
-      readHeld(failure, offset, into, failure.leg().member(), !parts.isShared());
+      readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
       return;
     }
     SectorRange range = toHold(offset, into.remaining());
-    try (ClusterPort.Permit permit = parts.cluster().beginRepair()) {
+    try (ClusterPort.Permit permit = cluster.beginRepair()) {
       try {
         // rewriting beside another node's writes would undo them
         permit.announce(List.of(ClusterPort.Window.of(range)));
-        try (var _ = parts.ranges().acquire(range)) {
-          boolean same = !parts.bitmap().isAnyNeeded(range); // else a write failed in between
+        try (var _ = ranges.acquire(range)) {
+          boolean same = !bitmap.isAnyNeeded(range); // else a write failed in between
           readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
         }
       } finally {
@@ -122,7 +141,7 @@ final class ReadRepair {
 
   private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
-    Optional<Verifier> current = verifier.get();
+    Optional<ReplacementCheck> current = verifier.get();
     return current.isEmpty()
         || unreadable.isEmpty()
         || current.get().verifyReplacement(offset, data, unreadable);
@@ -168,7 +187,7 @@ final class ReadRepair {
   private void count(Legs.Failure failure, Errors errors) throws IOException {
     errors.add(failure);
     if (!failure.isOfMedium()) {
-      parts.writes().lose(failure);
+      writes.lose(failure);
       members.awaitSettled();
     }
   }
@@ -261,8 +280,8 @@ final class ReadRepair {
                   && !members.isCondemned(leg.member())
                   && leg.member().canRead(offset, into.remaining());
       MemberSet set = members.current();
-      ReadPolicy policy = options.readPolicy();
-      long unit = offset / ReadPolicy.UNIT_BYTES;
+      ReadSelection policy = ReadSelection.of(options.readPolicy());
+      long unit = offset / ReadSelection.UNIT_BYTES;
       Predicate<Leg> good =
           leg -> readable.test(leg) && leg.member().isGood(offset, into.remaining());
       Optional<Leg> other =
@@ -288,7 +307,7 @@ final class ReadRepair {
       return new DeviceException(
           IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
     }
-    parts.happened(
+    events.accept(
         new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
     return last.isOfMedium()
         ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
@@ -306,8 +325,8 @@ final class ReadRepair {
       }
       if (failure != null) {
         // a member that comes back by bitmap lacks it
-        parts.bitmap().markMissed(SectorRange.coveringBytes(offset, good.remaining()));
-        parts.writes().lose(failure);
+        bitmap.markMissed(SectorRange.coveringBytes(offset, good.remaining()));
+        writes.lose(failure);
       }
     }
   }
@@ -347,7 +366,7 @@ final class ReadRepair {
       throws IOException {
     overwrite(member, range, good);
     member.readCorrected();
-    parts.happened(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
+    events.accept(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
   }
 
   /** Writes the right data over what a member has, durably, and checks that it keeps them. */

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -14,12 +15,17 @@ import java.util.function.Predicate;
  * the data.
  */
 final class ReaderChoice {
-  private final ArrayParts parts;
-  private final ReadPolicy policy;
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final WriteIntentBitmap bitmap;
+  private final ReadSelection policy;
 
-  ReaderChoice(ArrayParts parts) {
-    this.parts = parts;
-    this.policy = parts.options().readPolicy();
+  ReaderChoice(
+      ReadSelection policy, MemberChanges members, RangeLock ranges, WriteIntentBitmap bitmap) {
+    this.members = members;
+    this.ranges = ranges;
+    this.bitmap = bitmap;
+    this.policy = policy;
   }
 
   /** A run of bytes that is read from one member. */
@@ -56,7 +62,7 @@ final class ReaderChoice {
     if (set.inSync().size() == 1) {
       return Long.MAX_VALUE;
     }
-    long unit = ReadPolicy.UNIT_BYTES;
+    long unit = ReadSelection.UNIT_BYTES;
     long start = at / unit * unit;
     boolean bad = set.inSync().stream().anyMatch(leg -> !leg.member().isGood(start, unit));
     long run = bad ? BadBlocks.PIECE_BYTES : unit;
@@ -64,7 +70,7 @@ final class ReaderChoice {
   }
 
   private Leg reader(MemberSet set, long offset, long length, boolean settled) throws IOException {
-    long unitNumber = offset / ReadPolicy.UNIT_BYTES;
+    long unitNumber = offset / ReadSelection.UNIT_BYTES;
     Predicate<Leg> usable = leg -> isUsable(leg, offset, length);
     Predicate<Leg> better =
         settled
@@ -87,7 +93,7 @@ final class ReaderChoice {
   }
 
   private boolean isUsable(Leg leg, long offset, long length) {
-    return leg.member().canRead(offset, length) && !parts.members().isCondemned(leg.member());
+    return leg.member().canRead(offset, length) && !members.isCondemned(leg.member());
   }
 
   /**
@@ -113,7 +119,7 @@ final class ReaderChoice {
       return true;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return parts.ranges().isFree(range) && !parts.bitmap().isAnyNeeded(range);
+    return ranges.isFree(range) && !bitmap.isAnyNeeded(range);
   }
 
   /**

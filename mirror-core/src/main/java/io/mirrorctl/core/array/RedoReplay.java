@@ -17,7 +17,7 @@ import java.util.Optional;
  * place is reported.
  */
 final class RedoReplay {
-  private final ArrayRedo redo;
+  private final RedoReservation redo;
   private final ArrayData data;
   private final ArrayOptions options;
   private final ClusterPort cluster;
@@ -26,11 +26,11 @@ final class RedoReplay {
   /** Those that cannot be finished as nothing may be written. */
   private final List<CutOffWrite> cutOff = new ArrayList<>();
 
-  RedoReplay(ArrayRedo redo, ArrayParts parts, ArrayData data) {
+  RedoReplay(RedoReservation redo, ArrayOptions options, ClusterPort cluster, ArrayData data) {
     this.redo = redo;
     this.data = data;
-    this.options = parts.options();
-    this.cluster = parts.cluster();
+    this.options = options;
+    this.cluster = cluster;
   }
 
   /** What people should know. */
@@ -232,7 +232,7 @@ final class RedoReplay {
    *
    * @param data all of it
    */
-  record CutOffWrite(long offset, ByteBuffer data) {
+  record CutOffWrite(long offset, ByteBuffer data) implements ReadOverlay {
 
     static CutOffWrite of(long offset, ByteBuffer written) {
       ByteBuffer copy = ByteBuffer.allocate(written.remaining());
@@ -244,7 +244,8 @@ final class RedoReplay {
      *
      * @param read from this place in the array, from its position to its limit
      */
-    void showIn(long at, ByteBuffer read) {
+    @Override
+    public void showIn(long at, ByteBuffer read) {
       long from = Math.max(at, offset);
       long end = Math.min(at + read.remaining(), offset + data.limit());
       if (from < end) {

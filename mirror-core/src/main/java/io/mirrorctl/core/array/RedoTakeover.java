@@ -14,12 +14,14 @@ import java.util.Set;
  * is let in where they wrote; so it waits for nobody, but fails and is tried again.
  */
 final class RedoTakeover {
-  private final ArrayParts parts;
-  private final ArrayRedo redo;
+  private final RangeLock ranges;
+  private final SuspendList suspended;
+  private final RedoReservation redo;
   private final ArrayData data;
 
-  RedoTakeover(ArrayRedo redo, ArrayParts parts, ArrayData data) {
-    this.parts = parts;
+  RedoTakeover(RedoReservation redo, RangeLock ranges, SuspendList suspended, ArrayData data) {
+    this.ranges = ranges;
+    this.suspended = suspended;
     this.redo = redo;
     this.data = data;
   }
@@ -30,7 +32,7 @@ final class RedoTakeover {
     if (area.isEmpty()) {
       return;
     }
-    gone.forEach(one -> parts.suspended().suspend(one, List.of()));
+    gone.forEach(one -> suspended.suspend(one, List.of()));
     try {
       finish(redo.place(area.get(), slot));
     } catch (DeviceException e) {
@@ -51,7 +53,7 @@ final class RedoTakeover {
     SectorRange target = place.target();
     checkNotCopied(place.range());
     checkNotCopied(target);
-    try (var _ = parts.ranges().acquire(place.range(), target)) {
+    try (var _ = ranges.acquire(place.range(), target)) {
       place.readForAll(data::goOnWriting);
       place.clear();
     }
@@ -59,7 +61,7 @@ final class RedoTakeover {
 
   /** A node that copies there may need the token to continue, and the caller holds it. */
   private void checkNotCopied(SectorRange range) throws DeviceException {
-    for (List<SectorRange> windows : parts.suspended().windows().values()) {
+    for (List<SectorRange> windows : suspended.windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {
         throw new DeviceException(
             IoFailure.BUSY,

@@ -23,13 +23,41 @@ final class Resizing {
       ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
   private final MemberChanges members;
-  private final ArrayParts parts;
-  private final Checksums checksums;
-  private final ArrayRedo redo;
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SyncGate syncGate;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final Superblocks superblocks;
+  private final ClusterPort cluster;
+  private final ArrayChecksums checksums;
+  private final RedoReservation redo;
 
-  Resizing(ArrayParts parts, Checksums checksums, ArrayRedo redo) {
-    this.parts = parts;
-    this.members = parts.members();
+  Resizing(
+      ArrayAccess access,
+      BitmapKind kind,
+      LargestSector unit,
+      MemberChanges members,
+      RangeLock ranges,
+      SyncGate syncGate,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      ArrayChecksums checksums,
+      RedoReservation redo) {
+    this.access = access;
+    this.kind = kind;
+    this.unit = unit;
+    this.ranges = ranges;
+    this.syncGate = syncGate;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.superblocks = superblocks;
+    this.cluster = cluster;
+    this.members = members;
     this.checksums = checksums;
     this.redo = redo;
   }
@@ -55,13 +83,13 @@ final class Resizing {
   }
 
   private long wholeUnits(long sectors) {
-    long step = Math.max(2, parts.unit().sectors());
+    long step = Math.max(2, unit.sectors());
     return sectors / step * step;
   }
 
   /** See {@link Members#growSize}. */
   void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    parts.checkWritable();
+    access.checkWritable();
     if (checksums.kept().isEmpty() || sectors > members.current().sizeSectors()) {
       resizeNow(sectors, force, assumeClean);
     } else if (check(members.current(), sectors, force).syncSizeSectors()
@@ -71,17 +99,15 @@ final class Resizing {
   }
 
   private void resizeNow(long sectors, boolean force, boolean assumeClean) throws IOException {
-    parts
-        .syncGate()
-        .whileNobodyCopies(() -> {
-          MemberSet set = members.current();
-          BitmapGeometry next = check(set, sectors, force);
-          if (sectors > set.sizeSectors()) {
-            checksums.whileGrowing(sectors, () -> grow(set, next, assumeClean));
-          } else if (sectors < set.sizeSectors()) {
-            shrink(set, next);
-          }
-        });
+    syncGate.whileNobodyCopies(() -> {
+      MemberSet set = members.current();
+      BitmapGeometry next = check(set, sectors, force);
+      if (sectors > set.sizeSectors()) {
+        checksums.whileGrowing(sectors, () -> grow(set, next, assumeClean));
+      } else if (sectors < set.sizeSectors()) {
+        shrink(set, next);
+      }
+    });
   }
 
   /** Refuses a size that the array cannot have; returns what its bitmap would be like. */
@@ -103,9 +129,9 @@ final class Resizing {
     if (sectors < (checksums.kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
       throw ArrayException.failed("a size of %d sectors".formatted(sectors));
     }
-    BitmapGeometry next = new BitmapGeometry(sectors, parts.bitmap().geometry().chunkBytes());
+    BitmapGeometry next = new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
     checkBitmapFits(set, next);
-    parts.cluster().checkSize(sectors);
+    cluster.checkSize(sectors);
     return next;
   }
 
@@ -113,9 +139,9 @@ final class Resizing {
     String disk = smallest.member().disk();
     return smallest.state() instanceof MemberState.Spare
         ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s lets go of it"
-            .formatted(disk, largest, parts.name())
+            .formatted(disk, largest, access.name())
         : "%1$s has room for %2$d; mirrorctl replace %3$s %1$s --with DISK puts a larger one in its place"
-            .formatted(disk, largest, parts.name());
+            .formatted(disk, largest, access.name());
   }
 
   private void checkBitmapFits(MemberSet set, BitmapGeometry next) throws ArrayException {
@@ -124,8 +150,7 @@ final class Resizing {
           "a bitmap of %d chunks is not supported; %s"
               .formatted(next.chunks(), largerChunks(next)));
     }
-    if (parts.kind() == BitmapKind.NONE
-        || next.strideBytes() == parts.bitmap().geometry().strideBytes()) {
+    if (kind == BitmapKind.NONE || next.strideBytes() == bitmap.geometry().strideBytes()) {
       return;
     }
     for (Leg leg : set.legs()) {
@@ -135,7 +160,7 @@ final class Resizing {
           own.bblogSize() > 0 && own.superOffset() + own.bblogOffset() > area.startSector()
               ? own.superOffset() + own.bblogOffset()
               : own.dataOffset();
-      if (parts.kind() == BitmapKind.CLUSTERED || area.range().end() > limit) {
+      if (kind == BitmapKind.CLUSTERED || area.range().end() > limit) {
         throw ArrayException.failed(
             "the bitmap of %d chunks does not fit before the data of %s; %s"
                 .formatted(next.chunks(), leg.member().disk(), largerChunks(next)));
@@ -155,13 +180,13 @@ final class Resizing {
         || larger.strideBytes() > new BitmapGeometry(now, chunk).strideBytes());
     if (chunk > MemberLayout.MAX_CHUNK_BYTES) {
       return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none does without"
-          .formatted(parts.name());
+          .formatted(access.name());
     }
     return "give it larger chunks before (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
         .formatted(
             size(next.chunkBytes()),
-            parts.name(),
-            parts.kind() == BitmapKind.CLUSTERED ? "clustered" : "internal",
+            access.name(),
+            kind == BitmapKind.CLUSTERED ? "clustered" : "internal",
             size(chunk));
   }
 
@@ -170,16 +195,15 @@ final class Resizing {
   }
 
   private void grow(MemberSet set, BitmapGeometry next, boolean assumeClean) throws IOException {
-    WriteIntentBitmap bitmap = parts.bitmap();
     boolean grown = false;
     try {
-      parts.storage().geometry(next);
+      storage.geometry(next);
       bitmap.resize(next, assumeClean);
       change(set, next);
       grown = true;
     } finally {
       if (!grown) {
-        takeBack(bitmap);
+        takeBack();
       }
     }
   }
@@ -188,11 +212,11 @@ final class Resizing {
    * If that is not possible the array is being stopped, and the next node that assembles it goes by
    * this.
    */
-  private void takeBack(WriteIntentBitmap bitmap) {
+  private void takeBack() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
     try {
       bitmap.resize(now, true);
-      parts.storage().geometry(now);
+      storage.geometry(now);
     } catch (IOException e) {
       LOG.log(Level.WARNING, "the bitmap keeps another size than the array: {0}", e.getMessage());
     }
@@ -200,10 +224,10 @@ final class Resizing {
 
   /** No write is in flight past the new end, and none that waits gets there any more. */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
-    try (var _ = parts.ranges().acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
+    try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
       change(set, next);
-      parts.bitmap().resize(next, true);
-      parts.storage().geometry(next);
+      bitmap.resize(next, true);
+      storage.geometry(next);
     }
   }
 
@@ -211,12 +235,12 @@ final class Resizing {
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
     members.change(now -> {
-      boolean covered = parts.bitmap().geometry().syncSizeSectors() >= sectors;
+      boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
       if (now.sizeSectors() != before.sizeSectors() || !covered) {
         throw ArrayException.failed("another node has changed the size meanwhile; try again");
       }
       if (checksums.isEnabled()
-          && parts.superblocks().resizeListener(now, now.withSize(sectors)).isEmpty()) {
+          && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
         throw ArrayException.failed("another node has changed the checksums meanwhile; try again");
       }
       redo.checkNone(); // again, as it may have been taken meanwhile

@@ -27,21 +27,37 @@ import java.util.TreeMap;
  * <p>Threading: any thread.
  */
 public final class Scrubbing {
-  private final ArrayParts parts;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final MemberWrites writes;
   private final MemberChanges members;
-  private final ReadRepair repair;
+  private final MemberImages.Reader reader;
+  private final ChecksumRequests requests;
   private final BadBlockRepair badBlocks;
-  private final ReadPolicy policy;
+  private final ReadSelection policy;
   private final WriteIntentBitmap bitmap;
-  private final Checksums checksums;
+  private final ArrayChecksums checksums;
 
-  Scrubbing(ArrayParts parts, ReadRepair repair, Checksums checksums) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.repair = repair;
-    this.badBlocks = new BadBlockRepair(parts, repair);
-    this.policy = parts.options().readPolicy();
-    this.bitmap = parts.bitmap();
+  Scrubbing(
+      ReadSelection policy,
+      LargestSector unit,
+      MemberChanges members,
+      RangeLock ranges,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      MemberImages.Reader reader,
+      BadBlockRepair badBlocks,
+      ArrayChecksums checksums,
+      ChecksumRequests requests) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.members = members;
+    this.reader = reader;
+    this.requests = requests;
+    this.badBlocks = badBlocks;
+    this.policy = policy;
+    this.bitmap = bitmap;
     this.checksums = checksums;
   }
 
@@ -82,13 +98,13 @@ public final class Scrubbing {
     if (from >= size) {
       return new SectorRange(from, from);
     }
-    long readUnit = ReadPolicy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long readUnit = ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES;
     return whole(new SectorRange(from, Math.min((from / readUnit + 1) * readUnit, size)));
   }
 
   private SectorRange whole(SectorRange range) {
     return new SectorRange(
-        range.start(), Math.ceilDiv(range.end(), parts.unit().sectors()) * parts.unit().sectors());
+        range.start(), Math.ceilDiv(range.end(), unit.sectors()) * unit.sectors());
   }
 
   /** What is to be looked at from here on: so many sectors, up to the end of a {@link #next}. */
@@ -106,7 +122,7 @@ public final class Scrubbing {
     checksums.damage().refresh();
     long sector = checksums.damage().findings().checkPosition();
     return sector < sizeSectors()
-        ? sector - sector % (ReadPolicy.UNIT_BYTES / SectorRange.SECTOR_BYTES)
+        ? sector - sector % (ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES)
         : 0;
   }
 
@@ -125,7 +141,7 @@ public final class Scrubbing {
    * @return the ranges that differed, with the members, before any correction
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
-    try (var _ = parts.ranges().acquire(range)) {
+    try (var _ = ranges.acquire(range)) {
       if (correction.isRepair()) {
         badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
       }
@@ -140,7 +156,7 @@ public final class Scrubbing {
    * @return as {@link #check}
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
-    try (var _ = parts.ranges().acquire(range)) {
+    try (var _ = ranges.acquire(range)) {
       List<Mismatch> mismatches = List.of();
       KeptChecksums kept = checksums.kept().orElse(null);
       if (kept != null) {
@@ -181,8 +197,7 @@ public final class Scrubbing {
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
     BlockValues expected = kept == null ? BlockValues.EMPTY : kept.lookup().expected(range);
-    try (MemberImages copies =
-        MemberImages.read(parts, repair, range, !expected.contradictsZeroes())) {
+    try (MemberImages copies = reader.read(range, !expected.contradictsZeroes())) {
       BlockValues common = kept == null ? BlockValues.EMPTY : copies.common();
       Verifier.Judgement judgement =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
@@ -287,14 +302,14 @@ public final class Scrubbing {
     boolean everywhere = false;
     try {
       ByteBuffer good = images.get(source);
-      Runnable note = new ChecksumRequests(parts, checksums).writing(range.startBytes(), good);
+      Runnable note = requests.writing(range.startBytes(), good);
       Legs.LegOperation toOthers =
           leg -> {
             if (leg.member() != source.member()) {
               leg.member().write(range.startBytes(), good.duplicate(), WriteOption.NONE);
             }
           };
-      parts.writes().write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
+      writes.write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
       note.run();
       everywhere = true;
     } finally {
@@ -320,7 +335,7 @@ public final class Scrubbing {
           default ->
               policy.choose(
                   members.current(),
-                  range.startBytes() / ReadPolicy.UNIT_BYTES,
+                  range.startBytes() / ReadSelection.UNIT_BYTES,
                   !bitmap.isAnyNeeded(range),
                   leg -> images.containsKey(leg) && !members.isCondemned(leg.member()));
         };

@@ -3,7 +3,6 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.Sets;
-import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.Condemned.Losses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -377,7 +376,7 @@ final class SetCommits {
 
   private ClusterPort.Committed committed() {
     return new ClusterPort.Committed(
-        InSyncMembers.of(members.current()),
+        members.current().inSyncMembers(),
         members.current().inSync().getFirst().member().devNumber());
   }
 

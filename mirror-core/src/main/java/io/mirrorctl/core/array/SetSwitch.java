@@ -1,5 +1,7 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
@@ -10,42 +12,71 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Executor;
+import java.util.function.Consumer;
 
 /** What a change of the member set means for the rest of the array. */
 final class SetSwitch implements SetCommits.Durability {
-  private final ArrayParts parts;
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final MemberChanges members;
+  private final SyncGate syncGate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
   private final Superblocks superblocks;
   private final Executor io;
+  private final Consumer<MemberSet> onSwitch;
 
-  SetSwitch(ArrayParts parts) {
-    this.parts = parts;
-    this.cluster = parts.cluster();
-    this.superblocks = parts.superblocks();
-    this.io = parts.env().io();
+  SetSwitch(
+      ArrayAccess access,
+      BitmapKind kind,
+      MemberChanges members,
+      SyncGate syncGate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
+      Consumer<MemberSet> onSwitch) {
+    this.onSwitch = onSwitch;
+    this.access = access;
+    this.kind = kind;
+    this.members = members;
+    this.syncGate = syncGate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.events = events;
+    this.cluster = cluster;
+    this.superblocks = superblocks;
+    this.io = env.io();
   }
 
   @Override
   public BitmapGeometry bitmap(long sectors) {
-    return new BitmapGeometry(sectors, parts.bitmap().geometry().chunkBytes());
+    return new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
   }
 
   @Override
   public void prepare(long events) throws IOException {
-    parts.bitmap().updateHeader(header -> header.toBuilder().events(events).build());
+    bitmap.updateHeader(header -> header.toBuilder().events(events).build());
   }
 
   @Override
   public List<Legs.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
-    if (parts.isReadOnly()) {
+    if (access.isReadOnly()) {
       return List.of();
     }
     if (cluster.isShared()) { // The other nodes need the causes if this one dies during the change.
-      parts.members().failures().reportFailures(before, next);
-      parts.members().failures().flush();
+      members.failures().reportFailures(before, next);
+      members.failures().flush();
     }
-    if (parts.kind() == BitmapKind.CLUSTERED) {
-      int slots = parts.bitmap().header().slots();
+    if (kind == BitmapKind.CLUSTERED) {
+      int slots = bitmap.header().slots();
       next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
     }
     List<Legs.Failure> failures = writeSlots(before, next, incomplete);
@@ -61,7 +92,7 @@ final class SetSwitch implements SetCommits.Durability {
 
   @Override
   public List<Legs.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
-    return parts.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
+    return access.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
   }
 
   @Override
@@ -72,16 +103,16 @@ final class SetSwitch implements SetCommits.Durability {
   @Override
   public boolean goesOn(Legs.Failure last) {
     if (!last.isLossOnly()) {
-      parts.writes().doubt(last, MemberWrite.Durable.NOTHING);
+      writes.doubt(last, MemberWrite.Durable.NOTHING);
       return false;
     }
-    return !parts.writes().lose(last);
+    return !writes.lose(last);
   }
 
   /** At the array's last change. */
   private List<Legs.Failure> changeBitmap(MemberSet next) {
     Optional<BitmapChange> change = superblocks.bitmapChange();
-    if (change.isEmpty() || change.get().kind() == parts.kind()) {
+    if (change.isEmpty() || change.get().kind() == kind) {
       return List.of();
     }
     boolean clean = superblocks.resyncOffset() == Superblock.MAX_SECTOR;
@@ -89,19 +120,14 @@ final class SetSwitch implements SetCommits.Durability {
   }
 
   private List<Legs.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
-    if (parts.kind() == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
+    if (kind == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
       Set<Integer> others = cluster.otherSlots(); // whose nodes write their own
       List<Legs.Failure> failures =
           Legs.run(
               next.receiving(),
               leg ->
-                  parts
-                      .storage()
-                      .resizeVacantSlots(
-                          leg.member(),
-                          parts.bitmap().header(),
-                          bitmap(next.sizeSectors()),
-                          others),
+                  storage.resizeVacantSlots(
+                      leg.member(), bitmap.header(), bitmap(next.sizeSectors()), others),
               io);
       if (!failures.isEmpty()) {
         return failures;
@@ -120,23 +146,22 @@ final class SetSwitch implements SetCommits.Durability {
   }
 
   private void introduce(Member member, Set<Integer> inUse, boolean first) throws IOException {
-    SlotStorage storage = parts.storage();
     if (first) {
-      storage.introduce(member, parts.bitmap(), Optional.of(inUse));
+      storage.introduce(member, bitmap, Optional.of(inUse));
     } else {
       // it may have bits that were cleared while nothing was sent to it, and lack others
-      storage.vacate(member, parts.bitmap().header(), inUse);
-      member.exclusively(() -> storage.introduce(member, parts.bitmap(), Optional.empty()));
+      storage.vacate(member, bitmap.header(), inUse);
+      member.exclusively(() -> storage.introduce(member, bitmap, Optional.empty()));
     }
   }
 
   @Override
   public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {
-    parts.members().failures().reportFailures(before, after);
+    members.failures().reportFailures(before, after);
     for (Leg leg : after.legs()) {
       MemberState was = before.find(leg.member()).map(Leg::state).orElse(null);
       if (was == null) {
-        parts.happened(new ArrayEvent.MemberAdded(leg.member().disk()));
+        events.accept(new ArrayEvent.MemberAdded(leg.member().disk()));
       }
       boolean sameKind = was != null && leg.state().getClass() == was.getClass();
       if (!sameKind || incomplete.contains(leg.member())) {
@@ -145,26 +170,25 @@ final class SetSwitch implements SetCommits.Durability {
       BadBlocks bad = leg.member().badBlocks();
       boolean hasLacks = !sameKind && leg.isInSync() && !bad.isEmpty();
       if (leg.member().logsLacks() ? hasLacks : bad.settle()) {
-        parts.happened(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
+        events.accept(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
       }
     }
     for (Leg leg : before.legs()) {
       if (!after.has(leg.member().uuid())) {
         if (cluster.isShared()) { // A node of an earlier release does not record its removals.
-          parts
-              .members()
+          members
               .failures()
               .report(
                   leg.member().id(),
                   new DiskFailure(FailureCause.REMOVED, before.events(), after.events()));
         }
-        parts.happened(new ArrayEvent.MemberRemoved(leg.member().disk()));
+        events.accept(new ArrayEvent.MemberRemoved(leg.member().disk()));
       }
     }
     superblocks.resizeListener(before, after).ifPresent(Superblocks.ResizeListener::resized);
-    parts.proposed().made(after);
-    parts.happened(new ArrayEvent.SuperblocksWritten(after.events()));
-    parts.syncGate().wake();
+    onSwitch.accept(after);
+    events.accept(new ArrayEvent.SuperblocksWritten(after.events()));
+    syncGate.wake();
   }
 
   private void changed(Leg leg) {
@@ -177,14 +201,14 @@ final class SetSwitch implements SetCommits.Durability {
       case MemberState.Recovering recovering -> {
         if ((recovering.byBitmap() || leg.member().resumeOffset() > 0)
             && !cluster.isShared()) { // else the node that copies does so, of all slots
-          parts.bitmap().markDirtyNeeded();
+          bitmap.markDirtyNeeded();
         }
-        parts.happened(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));
+        events.accept(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));
       }
-      case MemberState.InSync _ -> parts.happened(new ArrayEvent.MemberInSync(disk));
+      case MemberState.InSync _ -> events.accept(new ArrayEvent.MemberInSync(disk));
       case MemberState.Faulty faulty -> {
         leg.member().device().leaveBehind();
-        parts.happened(new ArrayEvent.MemberFailed(disk, faulty.cause()));
+        events.accept(new ArrayEvent.MemberFailed(disk, faulty.cause()));
       }
     }
   }

@@ -3,13 +3,13 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.readd.DiskFailure;
@@ -29,14 +29,24 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class SharedControl implements ArrayControl {
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
-  private final ArrayParts parts;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SuspendList suspended;
+  private final SyncGate syncGate;
+  private final ArrayHalt halt;
+  private final MemberWrites writes;
+  private final Superblocks superblocks;
+  private final DiskWatch watch;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
   private final MemberChanges members;
   private final IoGate gate;
   private final SlotStorage storage;
   private final WriteIntentBitmap bitmap;
   private final ProposedChange proposed;
   private final RemovedDisks removed;
-  private final Checksums checksums;
+  private final ArrayChecksums checksums;
   private final ArrayUse use;
   private final RedoTakeover redo;
 
@@ -47,17 +57,42 @@ final class SharedControl implements ArrayControl {
   private final Set<Integer> told = ConcurrentHashMap.newKeySet();
 
   SharedControl(
-      ArrayParts parts,
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      SuspendList suspended,
+      SyncGate syncGate,
+      ArrayHalt halt,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      DiskWatch watch,
+      ExpectedDisks expected,
+      ProposedChange proposed,
+      ClusterPort cluster,
+      Env env,
       RemovedDisks removed,
-      Checksums checksums,
+      ArrayChecksums checksums,
       RedoTakeover redo,
       ArrayUse use) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.gate = parts.gate();
-    this.storage = parts.storage();
-    this.bitmap = parts.bitmap();
-    this.proposed = parts.proposed();
+    this.unit = unit;
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.syncGate = syncGate;
+    this.halt = halt;
+    this.writes = writes;
+    this.superblocks = superblocks;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.members = members;
+    this.gate = gate;
+    this.storage = storage;
+    this.bitmap = bitmap;
+    this.proposed = proposed;
     this.removed = removed;
     this.checksums = checksums;
     this.redo = redo;
@@ -72,7 +107,7 @@ final class SharedControl implements ArrayControl {
       return proposed.has(number, device);
     }
     Member member = leg.get().member();
-    if (leg.get().isFaulty() && IncomingDisk.isAnnouncement(member.superblock())) {
+    if (leg.get().isFaulty() && Superblocks.isAnnouncement(member.superblock())) {
       member.superblock(member.superblock().toBuilder().devNumber(number).build());
     }
     if (member.devNumber() != number) {
@@ -98,9 +133,9 @@ final class SharedControl implements ArrayControl {
   @Override
   public void attach(int number, UUID device, BlockDevice disk) throws IOException {
     removed.check(disk, device);
-    BlockDevice guarded = parts.watch().guard(disk);
-    parts.expected().add(guarded, device);
-    proposed.attach(number, device, guarded, members.current(), parts.unit().bytes());
+    BlockDevice guarded = watch.guard(disk);
+    expected.add(guarded, device);
+    proposed.attach(number, device, guarded, members.current(), unit.bytes());
     proposed.incoming().stream()
         .filter(member -> member.uuid().equals(device))
         .forEach(member -> resumeFrom(member, member.superblock()));
@@ -142,7 +177,7 @@ final class SharedControl implements ArrayControl {
       }
     }
     if (next.syncSizeSectors() < set.sizeSectors()) {
-      proposed.cut(parts.ranges(), new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
     }
     return OptionalInt.empty();
   }
@@ -292,7 +327,7 @@ final class SharedControl implements ArrayControl {
   private void awaitAnswers(Member member) {
     try {
       while (member.device().owesAnswers() && !gate.isClosed()) {
-        parts.env().sleep(LOOK_AGAIN);
+        env.sleep(LOOK_AGAIN);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt(); // the node halts
@@ -308,7 +343,7 @@ final class SharedControl implements ArrayControl {
               .formatted(events, settlement.events()));
     }
     goBy(settlement, settlement.set());
-    parts.cluster().recordPeerChange(InSyncMembers.of(members.current()));
+    cluster.recordPeerChange(members.current().inSyncMembers());
   }
 
   private Settlement readAll(OptionalLong decided) throws IOException {
@@ -329,11 +364,11 @@ final class SharedControl implements ArrayControl {
     for (Leg leg : members.commits().adopt(next)) {
       introduceAgain(leg);
     }
-    settlement.losses(next).forEach(parts.writes()::lose);
+    settlement.losses(next).forEach(writes::lose);
     before.legs().stream()
         .map(Leg::member)
         .filter(member -> next.find(member).isEmpty())
-        .forEach(member -> removed.letGoLater(member, parts.env().io()));
+        .forEach(member -> removed.letGoLater(member, env.io()));
   }
 
   /** It may lack bits that were set while nothing was sent to it. */
@@ -386,7 +421,7 @@ final class SharedControl implements ArrayControl {
     if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
       return Optional.empty();
     }
-    parts.superblocks().resyncOffset(settlement.resyncOffset());
+    superblocks.resyncOffset(settlement.resyncOffset());
     goBy(settlement, next);
     members.condemnNumbers(failing);
     return Optional.of(members.commits().rewrite());
@@ -399,9 +434,9 @@ final class SharedControl implements ArrayControl {
 
   @Override
   public void suspend(int slot, List<SectorRange> windows) {
-    parts.suspended().suspend(slot, windows);
+    suspended.suspend(slot, windows);
     if (windows.isEmpty()) {
-      parts.syncGate().wake();
+      syncGate.wake();
       members.settleLeftOver(); // the node that refused a spare may be gone
     }
   }
@@ -416,7 +451,7 @@ final class SharedControl implements ArrayControl {
       storage.clear(slot, bitmap.header());
       use.adopted(slot);
     } finally {
-      parts.syncGate().wake(); // also if another node has to end this
+      syncGate.wake(); // also if another node has to end this
     }
   }
 
@@ -436,12 +471,12 @@ final class SharedControl implements ArrayControl {
     if (writer != storage.slot()) {
       return;
     }
-    parts.superblocks().rewrite(members.current()).forEach(members::condemn);
+    superblocks.rewrite(members.current()).forEach(members::condemn);
   }
 
   @Override
   public void halt(String reason) {
-    parts.halt(reason);
+    halt.run(reason);
   }
 
   @Override

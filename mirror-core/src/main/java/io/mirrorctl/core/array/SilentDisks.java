@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.Condemned.Verdict;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.MemberMetadata;
 import java.util.HashMap;
@@ -19,17 +20,21 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: any thread; one {@link #look} after another.
  */
 final class SilentDisks {
-  private final ArrayParts parts;
+  private final IoGate gate;
+  private final DiskWatch watch;
+  private final Env env;
   private final MemberChanges members;
   private final ClusterPort cluster;
 
   /** Since when members have had no connection while another was well. */
   private Map<Member, Long> away = Map.of();
 
-  SilentDisks(ArrayParts parts) {
-    this.parts = parts;
-    this.members = parts.members();
-    this.cluster = parts.cluster();
+  SilentDisks(MemberChanges members, IoGate gate, DiskWatch watch, ClusterPort cluster, Env env) {
+    this.gate = gate;
+    this.watch = watch;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
   }
 
   /**
@@ -38,10 +43,10 @@ final class SilentDisks {
    */
   void judge(MemberDevice device, String cause) {
     boolean stays = !fail(device, cause);
-    if (stays && parts.watch().isClosing() && !cluster.isShared()) {
+    if (stays && watch.isClosing() && !cluster.isShared()) {
       device.giveUp(cause);
     }
-    if (cluster.isShared() && (!stays || parts.gate().isHeld())) {
+    if (cluster.isShared() && (!stays || gate.isHeld())) {
       device.hurry(); // a node that keeps others waiting for 35 s halts
     }
   }
@@ -140,11 +145,11 @@ final class SilentDisks {
         continue;
       }
       if (!member.device().isConnected()) {
-        long now = parts.env().ticker().read();
+        long now = env.ticker().read();
         long since = before.getOrDefault(member, now);
         away.put(member, since);
-        if (now - since >= parts.watch().limitNanos()) {
-          long seconds = TimeUnit.NANOSECONDS.toSeconds(parts.watch().limitNanos());
+        if (now - since >= watch.limitNanos()) {
+          long seconds = TimeUnit.NANOSECONDS.toSeconds(watch.limitNanos());
           var _ = fail(member.device(), "no answer for %d s; %s".formatted(seconds, trouble.get()));
         }
       } else {

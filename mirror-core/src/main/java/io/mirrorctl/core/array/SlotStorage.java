@@ -298,7 +298,7 @@ final class SlotStorage implements BitmapStorage {
   long eventsClearedByOthers() throws IOException {
     long cleared = 0;
     for (Leg leg : members.readable()) {
-      cleared = Math.max(cleared, Traces.eventsCleared(Candidate.read(leg.member().device())));
+      cleared = Math.max(cleared, Candidate.read(leg.member().device()).eventsCleared());
     }
     return cleared;
   }

@@ -25,20 +25,34 @@ final class StartedRequests {
   /** Beyond so many, requests wait for the threads of their server, which has a limit. */
   static final int MOST_THREADS = 256;
 
-  private final ArrayParts parts;
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final MemberWrites writes;
+  private final DiskWatch watch;
   private final ArrayData data;
   private final IoGate gate;
   private final ReadRepair repair;
   private final ReaderChoice readers;
   private final Env env;
 
-  StartedRequests(ArrayParts parts, ArrayData data) {
-    this.parts = parts;
+  StartedRequests(
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      DiskWatch watch,
+      Env env,
+      ArrayData data,
+      ReaderChoice readers) {
+    this.members = members;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.watch = watch;
     this.data = data;
-    this.gate = parts.gate();
+    this.gate = gate;
     this.repair = data.repair();
-    this.readers = new ReaderChoice(parts);
-    this.env = parts.env();
+    this.readers = readers;
+    this.env = env;
   }
 
   /** See {@link io.mirrorctl.core.block.BlockDevice#start}. */
@@ -47,7 +61,7 @@ final class StartedRequests {
     if (length == 0 || !data.isAligned(offset, length) || !data.isInside(offset, length)) {
       return false;
     }
-    if (parts.watch().threads().get() >= MOST_THREADS) {
+    if (watch.threads().get() >= MOST_THREADS) {
       return false;
     }
     if (transfer.isWrite() && !data.guard().partialBlocks(offset, length).isEmpty()) {
@@ -65,7 +79,7 @@ final class StartedRequests {
 
   private boolean write(Batch batch, long offset, ByteBuffer from, Transfer transfer) {
     Optional<RangeLock.Hold> held =
-        parts.ranges().tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
+        ranges.tryAcquire(SectorRange.coveringBytes(offset, from.remaining()));
     if (held.isEmpty()) {
       return false;
     }
@@ -116,13 +130,11 @@ final class StartedRequests {
     }
 
     private MemberWrite onMembers() {
-      return parts
-          .writes()
-          .write(
-              counted.range(),
-              MemberWrite.Durable.of(transfer.isDurable()),
-              () -> counted.end(false),
-              write);
+      return writes.write(
+          counted.range(),
+          MemberWrite.Durable.of(transfer.isDurable()),
+          () -> counted.end(false),
+          write);
     }
 
     @Override
@@ -189,14 +201,14 @@ final class StartedRequests {
   }
 
   private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
-    if (into.isReadOnly() || data.checksums().waitsFor(offset, into.remaining())) {
+    if (into.isReadOnly() || data.verifier().waitsFor(offset, into.remaining())) {
       return false;
     }
     if (!data.readsHoldRanges()) {
       return read(batch, offset, into, transfer, Optional.empty());
     }
     Optional<RangeLock.Hold> held =
-        parts.ranges().tryAcquire(data.checksums().toHold(offset, into.remaining()));
+        ranges.tryAcquire(data.verifier().toHold(offset, into.remaining()));
     if (held.isEmpty()) {
       return false;
     }
@@ -219,7 +231,7 @@ final class StartedRequests {
     boolean started = false;
     try {
       long failedBefore = data.failedWrites();
-      MemberSet set = parts.members().current();
+      MemberSet set = members.current();
       int length = into.remaining();
       ReaderChoice.Part part = readers.parts(set, offset, length, 1, false).getFirst();
       Member member = part.leg().member();
@@ -284,7 +296,7 @@ final class StartedRequests {
       } finally {
         gate.exit();
       }
-      if (good && data.checksums().passes(part.offset(), into)) {
+      if (good && data.verifier().passes(part.offset(), into)) {
         end(Transfer.Outcome.DONE);
       } else {
         env.ioWhenPossible(() -> end(again(failure, good)));
@@ -296,7 +308,7 @@ final class StartedRequests {
       try {
         return data.isRaced(set, part, failedBefore)
             || (held.isEmpty() && data.mayHaveSeenWrite(range, failedBefore))
-            || (parts.members().isUnsettled() && readers.mayBeUndone(set, part));
+            || (members.isUnsettled() && readers.mayBeUndone(set, part));
       } catch (IOException e) {
         return true;
       }
@@ -314,11 +326,11 @@ final class StartedRequests {
         } else if (thrown != null && !(thrown instanceof LateException)) {
           repair.read(
               Legs.Failure.of(part.leg(), thrown), part.offset(), into.slice(), held.isPresent());
-          data.checksums().verify(part.offset(), into, held.isPresent());
+          data.verifier().verify(part.offset(), into, held.isPresent());
         } else {
           data.read(part.offset(), into.duplicate(), held.isPresent());
         }
-        if (held.isPresent() && data.checksums().verifyHeld(held.get(), part.offset(), into)) {
+        if (held.isPresent() && data.verifier().verifyHeld(held.get(), part.offset(), into)) {
           data.read(part.offset(), into.duplicate(), true);
         }
         return Transfer.Outcome.DONE;

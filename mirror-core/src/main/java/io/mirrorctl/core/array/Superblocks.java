@@ -398,4 +398,12 @@ final class Superblocks {
       }
     }
   }
+
+  /**
+   * Returns whether a superblock only announces an incoming disk to other nodes. It then lists no
+   * member, not even its own disk.
+   */
+  static boolean isAnnouncement(Superblock superblock) {
+    return superblock.events() == 0 && superblock.devRoles().isEmpty();
+  }
 }

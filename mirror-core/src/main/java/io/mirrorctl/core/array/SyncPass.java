@@ -18,11 +18,12 @@ import java.util.OptionalLong;
  * <p>Threading: one thread.
  */
 public final class SyncPass {
-  private final ArrayParts parts;
+  private final MemberWrites writes;
+  private final ClusterPort cluster;
   private final SyncGate syncGate;
   private final MemberChanges members;
   private final RangeCopy copy;
-  private final Checksums checksums;
+  private final ArrayChecksums checksums;
   private final WriteIntentBitmap bitmap;
   private final long unitSectors;
   private final MemberSet set;
@@ -52,19 +53,25 @@ public final class SyncPass {
    * @param deaths of nodes, as counted before the set was looked at
    */
   SyncPass(
-      ArrayParts parts,
+      LargestSector unit,
+      MemberChanges members,
+      SyncGate syncGate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
       RangeCopy copy,
-      Checksums checksums,
+      ArrayChecksums checksums,
       MemberSet set,
       long losses,
       long deaths) {
-    this.parts = parts;
-    this.syncGate = parts.syncGate();
-    this.members = parts.members();
+    this.writes = writes;
+    this.cluster = cluster;
+    this.syncGate = syncGate;
+    this.members = members;
     this.copy = copy;
     this.checksums = checksums;
-    this.bitmap = parts.bitmap();
-    this.unitSectors = parts.unit().sectors();
+    this.bitmap = bitmap;
+    this.unitSectors = unit.sectors();
     this.set = set;
     this.losses = losses;
     this.deaths = deaths;
@@ -124,7 +131,7 @@ public final class SyncPass {
   }
 
   private long endOfRange(long at) {
-    long readUnit = ReadPolicy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long readUnit = ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES;
     long chunkEnd = geometry.chunkRange(at / geometry.chunkSectors()).end();
     return Math.min((at / readUnit + 1) * readUnit, chunkEnd);
   }
@@ -212,7 +219,7 @@ public final class SyncPass {
    */
   private void reconcileRestOfPages() throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
-    if (kept == null || parts.isShared()) {
+    if (kept == null || cluster.isShared()) {
       return;
     }
     SectorRange chunk = geometry.chunkRange(openChunk);
@@ -260,7 +267,7 @@ public final class SyncPass {
     if (filling.isEmpty()) {
       return;
     }
-    parts.writes().flushReceivers();
+    writes.flushReceivers();
     members.change(now -> sameLegs(now) ? withOffsets(now, position) : now);
   }
 
@@ -307,7 +314,7 @@ public final class SyncPass {
   }
 
   private boolean activateIfDone() throws IOException {
-    parts.writes().flushReceivers();
+    writes.flushReceivers();
     List<Member> filled = set.recovering().stream().map(Leg::member).toList();
     if (filled.isEmpty()) {
       return bitmap.neededChunks() == 0;
@@ -318,7 +325,7 @@ public final class SyncPass {
       activated[0] =
           sameLegs(now)
               && bitmap.neededChunks() == 0
-              && parts.cluster().deaths() == deaths; // else bits came up that were not copied
+              && cluster.deaths() == deaths; // else bits came up that were not copied
       return activated[0] ? activate(now, filled) : now;
     });
     return activated[0];

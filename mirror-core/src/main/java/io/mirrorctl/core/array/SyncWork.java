@@ -26,26 +26,39 @@ public final class SyncWork {
   }
 
   private final MemberChanges members;
-  private final ArrayParts parts;
+  private final LargestSector unit;
+  private final SyncGate syncGate;
+  private final MemberWrites writes;
   private final RangeCopy copy;
   private final SlotStorage storage;
-  private final Checksums checksums;
+  private final ArrayChecksums checksums;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
 
-  SyncWork(ArrayParts parts, RangeCopy copy, Checksums checksums) {
-    this.parts = parts;
-    this.members = parts.members();
+  SyncWork(
+      LargestSector unit,
+      MemberChanges members,
+      SyncGate syncGate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      ClusterPort cluster,
+      RangeCopy copy,
+      ArrayChecksums checksums) {
+    this.unit = unit;
+    this.syncGate = syncGate;
+    this.writes = writes;
+    this.members = members;
     this.copy = copy;
-    this.storage = parts.storage();
+    this.storage = storage;
     this.checksums = checksums;
-    this.bitmap = parts.bitmap();
-    this.cluster = parts.cluster();
+    this.bitmap = bitmap;
+    this.cluster = cluster;
   }
 
   /** Called whenever there may be new work. */
   public void onWork(Runnable wake) {
-    parts.syncGate().onWork(wake);
+    syncGate.onWork(wake);
   }
 
   /** Whether all members are equal and none is being filled. */
@@ -72,7 +85,7 @@ public final class SyncWork {
     MemberSet set = members.current();
     List<Leg> recovering = set.recovering();
     boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet
-    if ((recovering.isEmpty() && isIdle()) || tooEarly || !parts.syncGate().take()) {
+    if ((recovering.isEmpty() && isIdle()) || tooEarly || !syncGate.take()) {
       return Optional.empty();
     }
     boolean begun = false;
@@ -81,10 +94,13 @@ public final class SyncWork {
         gather();
       }
       begun = true;
-      return Optional.of(new SyncPass(parts, copy, checksums, set, losses, deaths));
+      return Optional.of(
+          new SyncPass(
+              unit, members, syncGate, writes, bitmap, cluster, copy, checksums, set, losses,
+              deaths));
     } finally {
       if (!begun) {
-        parts.syncGate().release();
+        syncGate.release();
       }
     }
   }
@@ -110,6 +126,6 @@ public final class SyncWork {
 
   /** Whether a change waits for the pass to end, which is not current any more. */
   public boolean isHeld() {
-    return parts.syncGate().isHeld();
+    return syncGate.isHeld();
   }
 }

@@ -2,8 +2,6 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
 import io.mirrorctl.core.format.Trace;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -137,7 +135,7 @@ final class Traces {
         return false;
       }
     }
-    return older.superblock().events() >= eventsCleared(current);
+    return older.superblock().events() >= current.eventsCleared();
   }
 
   /**
@@ -148,16 +146,5 @@ final class Traces {
   boolean isCoveredNow(Candidate older, Candidate current) throws IOException {
     add(current);
     return isCovered(older, current);
-  }
-
-  /** The highest events_cleared of all slots of a disk. */
-  static long eventsCleared(Candidate current) {
-    long cleared = 0;
-    for (BitmapHeaderRead read : current.metadata().bitmapHeaders()) {
-      if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
-        cleared = Math.max(cleared, header.eventsCleared());
-      }
-    }
-    return cleared;
   }
 }

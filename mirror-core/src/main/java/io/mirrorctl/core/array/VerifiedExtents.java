@@ -22,12 +22,14 @@ record VerifiedExtents(
     MemberChanges members,
     IoGate gate,
     Supplier<Optional<KeptChecksums>> checksums,
-    boolean isShared) {
+    boolean isShared)
+    implements ExtentReader {
   /** Limits the checksums that one request reads. Clients ask again for the rest. */
   private static final long MAX_VERIFIED_BYTES = 256L << 20;
 
   /** Returns the extents at the start of a part, at least one. */
-  List<Extent> of(ReaderChoice.Part part) throws IOException {
+  @Override
+  public List<Extent> of(ReaderChoice.Part part) throws IOException {
     KeptChecksums kept = checksums.get().orElse(null);
     if (kept == null) {
       return query(part.leg(), part.offset(), part.length());

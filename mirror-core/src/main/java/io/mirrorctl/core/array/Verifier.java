@@ -2,7 +2,9 @@ package io.mirrorctl.core.array;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
+import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -20,6 +22,7 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 import java.util.function.Predicate;
 
@@ -39,15 +42,34 @@ import java.util.function.Predicate;
  *
  * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
  */
-final class Verifier {
-  private final ArrayParts parts;
-  private final ReadRepair repair;
+final class Verifier implements ReplacementCheck {
+  private final ArrayAccess access;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final ClusterPort cluster;
+  private final MemberImages.Reader reader;
   private final ChecksumLookup lookup;
   private final WrongData wrongData;
 
-  Verifier(ArrayParts parts, ReadRepair repair, ChecksumLookup lookup, WrongData wrongData) {
-    this.parts = parts;
-    this.repair = repair;
+  Verifier(
+      ArrayAccess access,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      MemberImages.Reader reader,
+      ChecksumLookup lookup,
+      WrongData wrongData) {
+    this.access = access;
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.cluster = cluster;
+    this.reader = reader;
     this.lookup = lookup;
     this.wrongData = wrongData;
   }
@@ -63,7 +85,7 @@ final class Verifier {
   /** Judges by the values that count. */
   Judgement judge(MemberImages copies) throws IOException {
     BlockValues values = lookup.proven(copies.range(), false);
-    if (parts.isShared() && !copies.contradicting(values).isEmpty()) {
+    if (cluster.isShared() && !copies.contradicting(values).isEmpty()) {
       values = lookup.proven(copies.range(), true);
     }
     return new Judgement(values, copies.contradicting(values));
@@ -71,7 +93,7 @@ final class Verifier {
 
   /** Reads at most one read unit from all in-sync members. */
   MemberImages read(SectorRange range) throws IOException {
-    return MemberImages.read(parts, repair, range, false);
+    return reader.read(range, false);
   }
 
   /** Verifies and repairs at most one read unit. */
@@ -130,11 +152,11 @@ final class Verifier {
   private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
     Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
     long offset = block * BLOCK_BYTES;
-    parts.gate().enter();
+    gate.enter();
     try {
-      for (Leg leg : parts.members().current().receiving()) {
+      for (Leg leg : members.current().receiving()) {
         if (wanted.test(leg)
-            && !parts.members().isCondemned(leg.member())
+            && !members.isCondemned(leg.member())
             && leg.member().canRead(offset, BLOCK_BYTES)) {
           ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
           if (Legs.attempt(leg, _ -> leg.member().read(offset, data.duplicate())).isEmpty()) {
@@ -143,7 +165,7 @@ final class Verifier {
         }
       }
     } finally {
-      parts.gate().exit();
+      gate.exit();
     }
     return copies;
   }
@@ -154,7 +176,8 @@ final class Verifier {
    *
    * @return false if the data is corrupt, so that the unreadable copy may be the only correct one
    */
-  boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
+  @Override
+  public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException {
     long block = offset / BLOCK_BYTES;
     SectorRange range = Blocks.sectorsOf(block);
@@ -181,25 +204,21 @@ final class Verifier {
   void record(MemberImages copies, BlockValues values) {
     SectorRange range = copies.range();
     SortedMap<Long, List<Leg>> wrong = copies.contradicting(values);
-    int members = copies.images().size();
-    if ((members == 0 && !copies.isHole())
+    int count = copies.images().size();
+    if ((count == 0 && !copies.isHole())
         || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
       return;
     }
     BadBlockLog damaged =
-        Blocks.where(
-            range, block -> wrong.containsKey(block) && wrong.get(block).size() == members);
+        Blocks.where(range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
     // Members are expected to differ where a resync is pending.
     BadBlockLog differing =
         Blocks.where(
             range,
             block ->
                 !copies.areEqualAt(block)
-                    && !parts
-                        .bitmap()
-                        .mayDiffer(
-                            Blocks.sectorsOf(block).start()
-                                / parts.bitmap().geometry().chunkSectors()));
+                    && !bitmap.mayDiffer(
+                        Blocks.sectorsOf(block).start() / bitmap.geometry().chunkSectors()));
     wrongData.damage.compared(
         BadBlockLog.of(range),
         Blocks.where(range, block -> values.get(block) != BlockValues.NONE),
@@ -216,7 +235,7 @@ final class Verifier {
       copies.blocks(leg, block, 1).put(data.get(block).duplicate());
     }
     try {
-      return !parts.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
+      return !access.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
     } finally {
       wrongData.stamps.changed(run);
     }
@@ -228,19 +247,19 @@ final class Verifier {
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
     Optional<Legs.Failure> failure;
-    parts.gate().enter();
+    gate.enter();
     try {
-      Optional<Leg> leg = parts.members().readable(member);
+      Optional<Leg> leg = members.readable(member);
       if (leg.isEmpty()) {
         return false;
       }
       failure = Legs.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
     } finally {
-      parts.gate().exit();
+      gate.exit();
     }
     if (failure.isPresent()) {
-      parts.writes().lose(failure.get());
-      parts.members().awaitSettled();
+      writes.lose(failure.get());
+      members.awaitSettled();
     }
     return failure.isEmpty();
   }
@@ -253,8 +272,8 @@ final class Verifier {
    * @throws DeviceException if the members differ, and none matches
    */
   void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
-    for (SectorRange part : parts.members().current().alike(BadBlockLog.of(blocks))) {
-      try (MemberImages copies = MemberImages.read(parts, repair, part, false)) {
+    for (SectorRange part : members.current().alike(BadBlockLog.of(blocks))) {
+      try (MemberImages copies = reader.read(part, false)) {
         Judgement judgement = judge(copies);
         mend(copies, judgement);
         long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
@@ -291,7 +310,9 @@ final class Verifier {
     private static final System.Logger LOG = System.getLogger(Verifier.class.getName());
     private static final long QUIET_NANOS = TimeUnit.MINUTES.toNanos(1);
 
-    private final ArrayParts parts;
+    private final String name;
+    private final Consumer<ArrayEvent> events;
+    private final Ticker ticker;
     private final Map<String, Long> byDisk = new TreeMap<>();
     private final Map<List<Object>, Long> lastReported = new HashMap<>();
     private long unresolved;
@@ -299,9 +320,11 @@ final class Verifier {
     private final DamageLog damage;
     private final ChangeStamps stamps = new ChangeStamps();
 
-    WrongData(ArrayParts parts, DamageLog damage) {
+    WrongData(String name, Consumer<ArrayEvent> events, Ticker ticker, DamageLog damage) {
       this.damage = damage;
-      this.parts = parts;
+      this.name = name;
+      this.events = events;
+      this.ticker = ticker;
     }
 
     ChangeStamps stamps() {
@@ -315,7 +338,7 @@ final class Verifier {
         LOG.log(
             System.Logger.Level.WARNING,
             "{0}: {1} returned data that did not match its checksum at sectors {2}, but a second read was correct; check the cable, the controller and the memory",
-            parts.name(),
+            name,
             member.disk(),
             range);
       }
@@ -349,12 +372,12 @@ final class Verifier {
 
     private void report(ArrayEvent event, String disk) {
       if (isDue(List.of(event.getClass(), disk))) {
-        parts.happened(event);
+        events.accept(event);
       }
     }
 
     private synchronized boolean isDue(List<Object> kind) {
-      long now = parts.env().ticker().read();
+      long now = ticker.read();
       if (now - lastReported.getOrDefault(kind, now - QUIET_NANOS) < QUIET_NANOS) {
         return false;
       }

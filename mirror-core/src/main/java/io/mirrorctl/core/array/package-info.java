@@ -6,8 +6,8 @@
  * ArrayEvent}, {@link ArrayException}, {@link Checksums.Verify} and {@link Scrubbing.Correction}.
  * The rest may change in any release.
  *
- * <p>{@code MirrorArray} puts everything together on {@code ArrayParts}, the lower half that all
- * parts share. The classes by job, each job with its main class first:
+ * <p>{@code MirrorArray} connects the components. The classes by job, each job with its main class
+ * first:
  *
  * <ul>
  *   <li><b>Members.</b> {@code MemberSet} says which disks are members: a {@code Leg} for each,

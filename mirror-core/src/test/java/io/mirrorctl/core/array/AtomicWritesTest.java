@@ -99,7 +99,8 @@ class AtomicWritesTest {
             Awaitility.await()
                 .atMost(GiveUp.AFTER)
                 .until(() ->
-                    array.parts().ranges().size() == writeAndRead || reads.getFirst().isDone());
+                    ArrayInternals.of(array).ranges().size() == writeAndRead
+                        || reads.getFirst().isDone());
           }
         });
     write(2);
@@ -136,7 +137,7 @@ class AtomicWritesTest {
                 .contains("another program has used the array since", "2048 bytes at byte 1024"));
     assertThat(read(found)).contains(1, 2);
     assertThat(found.device().features()).doesNotContain(DeviceFeature.ATOMIC_WRITES);
-    found.redo().create(true, 4096);
+    ArrayInternals.of(found).redo().create(true, 4096);
     found.device().writeAtomically(AT, ArrayRig.filled(3, LENGTH));
     assertThat(read(found)).containsOnly(3);
   }
@@ -220,9 +221,9 @@ class AtomicWritesTest {
     assertThat(end.array()).containsOnly(0);
     assertThatThrownBy(() -> write(2)).isInstanceOf(DeviceException.class);
     array.device().write(size - 512, ArrayRig.filled(5, 512), WriteOption.NONE);
-    assertThatThrownBy(() -> array.redo().create(false, 4096))
+    assertThatThrownBy(() -> ArrayInternals.of(array).redo().create(false, 4096))
         .hasMessageContaining("--force overwrites it");
-    array.redo().create(true, 4096);
+    ArrayInternals.of(array).redo().create(true, 4096);
     write(3);
     assertThat(read(array)).containsOnly(3);
   }
@@ -250,7 +251,7 @@ class AtomicWritesTest {
                     () -> other.getState() == Thread.State.WAITING || growing.getFirst().isDone());
           }
         });
-    Throwable taken = catchThrowable(() -> array.redo().create(false, 4096));
+    Throwable taken = catchThrowable(() -> ArrayInternals.of(array).redo().create(false, 4096));
     Throwable grown = catchThrowable(() -> growing.getFirst().get());
 
     assertThat(taken == null).as("%s, %s", taken, grown).isNotEqualTo(grown == null);

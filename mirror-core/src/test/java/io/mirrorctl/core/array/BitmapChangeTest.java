@@ -87,7 +87,7 @@ class BitmapChangeTest {
       assertThatThrownBy(() -> mirror.array().changeBitmapAtStop(next(BitmapKind.CLUSTERED)))
           .hasMessageContaining("goes first");
       mirror.sync().pause();
-      mirror.array().parts().bitmap().markNeeded(new SectorRange(0, 8));
+      ArrayInternals.of(mirror.array()).bitmap().markNeeded(new SectorRange(0, 8));
       assertThatThrownBy(() -> mirror.array().changeBitmapAtStop(NextBitmap.NONE))
           .hasMessageContaining("being copied");
     }

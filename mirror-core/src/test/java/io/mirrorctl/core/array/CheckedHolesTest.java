@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Test;
  * What is a hole in every member is not read when they are compared, and nothing else is left out.
  */
 class CheckedHolesTest {
-  private static final long UNIT = ReadPolicy.UNIT_BYTES;
+  private static final long UNIT = ReadSelection.UNIT_BYTES;
 
   private final List<SimDisk> disks = disks(3);
 

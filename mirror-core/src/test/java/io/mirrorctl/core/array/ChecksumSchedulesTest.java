@@ -90,11 +90,11 @@ class ChecksumSchedulesTest {
               throw new UncheckedIOException(e);
             }
             assertTrueOnDisks(disks);
-            array.checksums().kept().orElseThrow().table().note(values);
+            ArrayInternals.of(array).checksums().kept().orElseThrow().table().note(values);
           };
       var account = new CountedWrite.Account(new AtomicLong(), () -> {}, _ -> {}, _ -> {});
       CountedWrite write =
-          CountedWrite.start(blocks(0, 1), lateNote, array.parts().bitmap(), account);
+          CountedWrite.start(blocks(0, 1), lateNote, ArrayInternals.of(array).bitmap(), account);
       disks.forEach(disk -> disk.corrupt(DATA, content(1)));
       write.done();
       assertNoneIsCalledWrong(array);
@@ -190,7 +190,7 @@ class ChecksumSchedulesTest {
       store(array);
       assertThat(lost).isTrue();
       assertTrueOnDisks(disks);
-      if (array.parts().members().current().legs().stream().anyMatch(Leg::isFaulty)) {
+      if (ArrayInternals.of(array).members().current().legs().stream().anyMatch(Leg::isFaulty)) {
         array.members().reAdd("disk1");
       }
       CrashBench.copyAll(array);
@@ -239,7 +239,7 @@ class ChecksumSchedulesTest {
   void aCutOffAtomicWriteThatAReadOnlyArrayShowsIsNotWrong() throws IOException {
     List<DiskImage> cutOff = new ArrayList<>();
     try (MirrorArray array = assemble(disks)) {
-      array.redo().create(false, BLOCK_BYTES);
+      ArrayInternals.of(array).redo().create(false, BLOCK_BYTES);
       array.clearIdleBits();
       var _ =
           once(

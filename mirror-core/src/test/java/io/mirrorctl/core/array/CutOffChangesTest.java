@@ -154,7 +154,7 @@ class CutOffChangesTest {
   @Test
   void membersThatAreBehindCallNobodyFaultyYet() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 4);
-    MemberSet all = start(disks).parts().members().current();
+    MemberSet all = ArrayInternals.of(start(disks)).members().current();
     List<Leg> legs = new ArrayList<>(all.legs());
     legs.set(0, legs.getFirst().with(new MemberState.Faulty("test")));
     long events = all.events() + 1; // of a node that died when it had told one member

@@ -193,7 +193,8 @@ final class DiskSharers implements AutoCloseable {
     node.leaving = true;
     node.close();
     boolean dirty =
-        node.array().parts().bitmap().dirtyChunks() > 0 || node.array().checksums().hasMarks();
+        ArrayInternals.of(node.array()).bitmap().dirtyChunks() > 0
+            || node.array().checksums().hasMarks();
     synchronized (this) {
       if (view.remove(node.slot()) == null) {
         return;

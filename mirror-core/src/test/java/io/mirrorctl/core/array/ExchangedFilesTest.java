@@ -92,7 +92,7 @@ class ExchangedFilesTest {
   /** Nobody uses the array for so long that the next write is the first after a rest. */
   private void rest() throws IOException {
     for (int pass = 0; pass < 4; pass++) {
-      mirror.array().parts().bitmap().sweep();
+      ArrayInternals.of(mirror.array()).bitmap().sweep();
     }
     later.addAndGet(TimeUnit.MINUTES.toNanos(1));
   }

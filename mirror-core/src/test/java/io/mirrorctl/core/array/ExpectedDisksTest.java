@@ -109,7 +109,7 @@ class ExpectedDisksTest {
   void aSnapshotOfThisRunGetsNothing() throws Exception {
     SimDisk snapshot = copy(remote);
     write(mirror, 0, 3, 4096);
-    mirror.array().parts().bitmap().sweep();
+    ArrayInternals.of(mirror.array()).bitmap().sweep();
     assertNotUsed(snapshot, "an older state of itself");
   }
 

@@ -92,9 +92,7 @@ class HungDiskTest {
       await(stuck);
       Awaitility.await()
           .until(() ->
-              mirror
-                  .array()
-                  .parts()
+              ArrayInternals.of(mirror.array())
                   .members()
                   .current()
                   .inSync()
@@ -142,14 +140,20 @@ class HungDiskTest {
             new StuckDisk(
                 late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
       MemberDevice device =
-          mirror.array().parts().members().current().inSync().getLast().member().device();
+          ArrayInternals.of(mirror.array())
+              .members()
+              .current()
+              .inSync()
+              .getLast()
+              .member()
+              .device();
       Future<?> fail =
           clients.submit(() -> {
             mirror.array().members().fail("disk0");
             return null;
           });
       await(stuck);
-      new SilentDisks(mirror.array().parts()).judge(device, "no answer");
+      ArrayInternals.of(mirror.array()).silent().judge(device, "no answer");
       assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
@@ -226,7 +230,7 @@ class HungDiskTest {
     var looks = new AtomicInteger();
     try (LocalMirror mirror = ArrayRig.assemble(HASTY, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
-      BlockDevice incoming = mirror.array().parts().watch().guard(late);
+      BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
       MemberChanges.Step step =
           set -> {
             if (looks.incrementAndGet() > 1) { // the first time nothing is held
@@ -234,7 +238,7 @@ class HungDiskTest {
             }
             return set;
           };
-      assertThatThrownBy(() -> mirror.array().parts().members().change(step))
+      assertThatThrownBy(() -> ArrayInternals.of(mirror.array()).members().change(step))
           .hasMessageContaining("no answer");
       assertThat(stuck.stuck()).isEqualTo(1);
       write(mirror, 0, 1, 4096);

@@ -41,8 +41,8 @@ class LateDataTest {
 
   /** What the members hold in the first blocks when they are equal. */
   private String copied(MirrorArray array, SyncThread sync) throws IOException {
-    array.parts().bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
-    array.parts().syncGate().wake();
+    ArrayInternals.of(array).bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
+    ArrayInternals.of(array).syncGate().wake();
     await().until(sync::isIdle);
     assertEqualData(disks.get(0), disks.get(1));
     byte[] data = disks.get(0).peek(dataStart(disks.get(0)), 4 * BLOCK);
@@ -67,7 +67,7 @@ class LateDataTest {
 
   private String copied(boolean takenOver) throws IOException {
     List<LateRange> late = List.of(late(0, 0), late(1, 1), late(0, 2), late(1, 2));
-    ClusterPort port = port(LateEffects.of(late, disks, takenOver));
+    ClusterPort port = port(LateWriteAnalysis.effectsOf(late, disks, takenOver));
     try (MirrorArray array =
             MirrorArray.assemble("test", disks, ArrayOptions.DEFAULT, port, Env.system());
         var sync = new SyncThread(array, port, Env.system())) {

@@ -5,6 +5,7 @@ import static io.mirrorctl.core.array.ArrayRig.assemble;
 import static io.mirrorctl.core.array.ArrayRig.reopen;
 import static io.mirrorctl.core.array.ArrayRig.rewrite;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.format.Feature;
@@ -60,8 +61,7 @@ class LostChecksumsTest {
     List<SimDisk> disks = ChecksumRig.covered(2);
     List<SimDisk> crashed = ArrayRig.disks(2);
     try (LocalMirror mirror = assemble(disks)) {
-      mirror
-          .array()
+      ArrayInternals.of(mirror.array())
           .checksums()
           .whileShrinking(() -> {
             for (int i = 0; i < disks.size(); i++) {
@@ -72,6 +72,25 @@ class LostChecksumsTest {
     try (LocalMirror mirror = assemble(crashed)) {
       assertThat(mirror.array().notices())
           .anyMatch(notice -> notice.contains("a resize was interrupted"));
+    }
+  }
+
+  @Test
+  void aFailedShrinkKeepsItsExceptionIfChecksumsCannotBeTurnedOnAgain() throws IOException {
+    var failure = new IOException("the resize failed");
+    try (LocalMirror mirror = assemble(ChecksumRig.covered(2))) {
+      MirrorArray array = mirror.array();
+      Throwable thrown =
+          catchThrowable(() ->
+              ArrayInternals.of(array)
+                  .checksums()
+                  .whileShrinking(() -> {
+                    array.close();
+                    throw failure;
+                  }));
+
+      assertThat(thrown).isSameAs(failure);
+      assertThat(thrown.getSuppressed()).hasSize(1);
     }
   }
 

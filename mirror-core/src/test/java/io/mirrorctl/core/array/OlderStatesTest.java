@@ -73,11 +73,11 @@ class OlderStatesTest {
     List<SimDisk> disks = array(kind);
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
-    mirror.array().parts().bitmap().sweep();
+    ArrayInternals.of(mirror.array()).bitmap().sweep();
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     write(mirror, 0, 2, 512);
     mirror.flush();
-    mirror.array().parts().bitmap().sweep();
+    ArrayInternals.of(mirror.array()).bitmap().sweep();
     assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
   }
 
@@ -88,7 +88,7 @@ class OlderStatesTest {
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
     mirror.array().clearIdleBits();
-    mirror.array().parts().bitmap().sweep();
+    ArrayInternals.of(mirror.array()).bitmap().sweep();
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     write(mirror, 0, 2, 512);
     assertFilledAgain(withFirst(crash(mirror, disks), snapshot));
@@ -189,11 +189,11 @@ class OlderStatesTest {
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 2, 512);
       for (int pass = 0; pass < 4; pass++) {
-        mirror.array().parts().bitmap().sweep();
+        ArrayInternals.of(mirror.array()).bitmap().sweep();
       }
       disks.forEach(SimDisk::clearLog);
       for (int pass = 0; pass < 4; pass++) {
-        mirror.array().parts().bitmap().sweep();
+        ArrayInternals.of(mirror.array()).bitmap().sweep();
       }
       assertThat(disks.getFirst().count(SimOperation.Kind.WRITE)).isZero();
       assertThat(disks.getFirst().count(SimOperation.Kind.FLUSH)).isZero();

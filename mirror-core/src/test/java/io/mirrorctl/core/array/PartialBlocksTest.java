@@ -67,7 +67,7 @@ class PartialBlocksTest {
 
   @Test
   void aBlockThatAnEarlierReleaseLeftWithoutAValueIsFound() throws IOException {
-    ChecksumStorage storage = array.checksums().kept().orElseThrow().storage();
+    ChecksumStorage storage = ArrayInternals.of(array).checksums().kept().orElseThrow().storage();
     Page page = storage.readPages(0, 1).getFirst().newest();
     storage.writePages(
         0,

@@ -73,7 +73,7 @@ class PlantedChecksumBugsTest {
                 "C5",
                 "a mark goes without a flush of its page",
                 "array/ChecksumKeeper",
-                "parts.writes().flushReceivers(); if (mayStore()",
+                "writes.flushReceivers(); if (mayStore()",
                 "if (mayStore()"),
             "ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
             UNTRUE),
@@ -82,7 +82,7 @@ class PlantedChecksumBugsTest {
                 "C6",
                 "pages are made and written while a role is vacant",
                 "array/ChecksumKeeper",
-                "&& parts.storage().clearableAtEvents().isPresent()",
+                "&& slotStorage.clearableAtEvents().isPresent()",
                 ""),
             "ChecksumSchedulesTest#noValueIsMadeWhileAMemberIsAway",
             "disk1"),
@@ -108,9 +108,9 @@ class PlantedChecksumBugsTest {
             bug(
                 "C11",
                 "the sign comes back without all marks",
-                "array/Checksums",
+                "array/ArrayChecksums",
                 "on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));",
-                "on.keeper().load(parts.cluster().slot());"),
+                "on.keeper().load(cluster.slot());"),
             "ChecksumsTest#offStaysOffAndOnAgainTrustsNoOldPage",
             "Mismatch"),
         new Sought(
@@ -118,8 +118,8 @@ class PlantedChecksumBugsTest {
                     "C12",
                     "a mismatch is judged without the range",
                     "array/ChecksumRequests",
-                    "rangeHeld ? null : parts.ranges().acquire(blocks)",
-                    "offset >= 0 ? null : parts.ranges().acquire(blocks)")
+                    "rangeHeld ? null : ranges.acquire(blocks)",
+                    "offset >= 0 ? null : ranges.acquire(blocks)")
                 .with("core/array/ClientGuard", "!ranges.isFree(range)", "false"),
             "ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
             ACCUSED),
@@ -168,7 +168,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C9",
                 "a dead slot's marks are cleared, and not adopted",
-                "array/Checksums",
+                "array/ArrayChecksums",
                 "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
                 "on.keeper().replace(List.of(slot));"),
             "SharedChecksumsTest#theMarksOfADeadNodeAreTakenOver",

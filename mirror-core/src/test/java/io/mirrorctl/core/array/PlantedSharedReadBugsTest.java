@@ -77,8 +77,8 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR8: a write that is in flight when checksums start is not reported",
-                "core/array/Checksums",
-                "parts.ranges().inUse().forEach(on.table()::invalidate);",
+                "core/array/ArrayChecksums",
+                "ranges.inUse().forEach(on.table()::invalidate);",
                 ""),
             "SharedChecksumChangesTest#aWriteThatBeganBeforeTheSwitchIsMarked",
             "I13"),
@@ -95,13 +95,13 @@ class PlantedSharedReadBugsTest {
                 "SR10: copies that were read before the window are judged",
                 "core/array/ChecksumRequests",
                 "permit.announce(List.of(ClusterPort.Window.of(disputed)));",
-                "var early = MemberImages.read(parts, new ReadRepair(parts), disputed, false); permit.announce(List.of(ClusterPort.Window.of(disputed))); kept.verifier().mend(early, kept.verifier().judge(early));"),
+                "var early = kept.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); kept.verifier().mend(early, kept.verifier().judge(early));"),
             "SharedReadsTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",
             "I14"),
         new Sought(
             PlantedBug.of(
                 "SR11: a node resumes before it marks its writes",
-                "core/array/Checksums",
+                "core/array/ArrayChecksums",
                 "on.coverage().markedByPeer(0); kept = Optional.of(on);",
                 ""),
             "SharedChecksumChangesTest#allNodesFollowOffAndOn",
@@ -109,9 +109,9 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR12: a grow copies the marks before I/O is held",
-                "core/array/Checksums",
+                "core/array/ArrayChecksums",
                 "move.copyPages();",
-                "move.copyPages(); move.resizing(parts.members().current());"),
+                "move.copyPages(); move.resizing(members.current());"),
             "SharedChecksumChangesTest#marksThatAreSetJustBeforeTheHoldAreMoved",
             "I13"),
         new Sought(

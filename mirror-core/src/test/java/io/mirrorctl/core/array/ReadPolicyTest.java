@@ -98,7 +98,7 @@ class ReadPolicyTest {
 
   /** A place that is read from the second disk while it is settled. */
   private long placeOfSecond(LocalMirror mirror) throws IOException {
-    for (long at = 0; at < mirror.sizeBytes(); at += ReadPolicy.UNIT_BYTES) {
+    for (long at = 0; at < mirror.sizeBytes(); at += ReadSelection.UNIT_BYTES) {
       if (readerOf(mirror, disks, at).equals(disks.get(1))) {
         return at;
       }

@@ -10,9 +10,9 @@ class ReaderChoiceTest {
   @Test
   void aSlowReadOfASharedArrayIsNotRedirected() throws Exception {
     try (DiskSharers cluster = new DiskSharers(clustered(2))) {
-      ArrayParts parts = cluster.joinIdle().array().parts();
+      ArrayInternals parts = ArrayInternals.of(cluster.joinIdle().array());
       MemberSet members = parts.members().current();
-      var choice = new ReaderChoice(parts);
+      var choice = parts.readers();
       ReaderChoice.Part read = choice.parts(members, 0, 4096, 1, false).getFirst();
 
       assertThat(members.inSync()).hasSize(2);

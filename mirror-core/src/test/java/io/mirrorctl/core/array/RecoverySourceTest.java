@@ -104,7 +104,8 @@ class RecoverySourceTest {
               Thread.ofPlatform().start(reading);
               await()
                   .atMost(GiveUp.AFTER)
-                  .until(() -> reading.isDone() || bench.array.parts().ranges().size() == 2);
+                  .until(() ->
+                      reading.isDone() || ArrayInternals.of(bench.array).ranges().size() == 2);
               returnedEarly.set(reading.isDone());
             });
     write(bench.array, 0, 1);
@@ -169,9 +170,9 @@ class RecoverySourceTest {
     TestNode finder = cluster.joinIdle();
     MirrorArray writer = cluster.joinIdle().array();
     for (int block = 0; block < 2; block++) {
-      writer.parts().suspended().suspend(finder.slot(), List.of(blocks(0, 2)));
+      ArrayInternals.of(writer).suspended().suspend(finder.slot(), List.of(blocks(0, 2)));
       finder.array().damage().uncertain(BadBlockLog.of(blocks(0, 2)));
-      writer.parts().suspended().suspend(finder.slot(), List.of());
+      ArrayInternals.of(writer).suspended().suspend(finder.slot(), List.of());
       write(writer, block, 1);
     }
     writer.damage().tick();

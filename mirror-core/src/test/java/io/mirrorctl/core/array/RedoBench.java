@@ -47,7 +47,7 @@ final class RedoBench {
             CrashBench.env(Runnable::run))
         .write();
     MirrorArray array = assemble(disks, Runnable::run);
-    array.redo().create(false, MOST_BYTES);
+    ArrayInternals.of(array).redo().create(false, MOST_BYTES);
     assertThat(array.device().sizeBytes()).isEqualTo(SECTORS * 512L);
     array.close();
     return disks.stream().map(DiskImage::of).toList();

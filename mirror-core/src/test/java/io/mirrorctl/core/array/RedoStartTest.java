@@ -276,7 +276,8 @@ class RedoStartTest {
             port,
             CrashBench.env(Runnable::run));
 
-    assertThatThrownBy(() -> array.redo().create(false, 4096)).hasMessageContaining("be asked");
+    assertThatThrownBy(() -> ArrayInternals.of(array).redo().create(false, 4096))
+        .hasMessageContaining("be asked");
 
     assertThat(array.device().sizeBytes()).isEqualTo(CLIENT_BYTES);
     assertThat(told).last().isEqualTo(ClusterPort.RedoUse.KEPT);

@@ -20,7 +20,7 @@ class RedoTakeoverTest {
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
     try (DiskSharers cluster = new DiskSharers(disks)) {
       MirrorArray array = cluster.join().array();
-      array.redo().create(false, 4096);
+      ArrayInternals.of(array).redo().create(false, 4096);
       long area = ArrayRig.dataStart(disks.getFirst()) + array.device().sizeBytes();
       for (SimDisk disk : disks) {
         disk.inject(SimFault.reads(SectorRange.coveringBytes(area, 1 << 20), IoFailure.MEDIUM));

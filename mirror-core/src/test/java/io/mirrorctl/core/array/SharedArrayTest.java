@@ -266,8 +266,8 @@ class SharedArrayTest {
         var area =
             SlotStorage.area(
                 cluster.superblock(1),
-                one.array().parts().bitmap().geometry(),
-                one.array().parts().bitmap().header().slots());
+                ArrayInternals.of(one.array()).bitmap().geometry(),
+                ArrayInternals.of(one.array()).bitmap().header().slots());
         disks.get(1).corrupt(area.pageOffsetBytes(slot, 0) + 512, ArrayRig.bytes(0x55, 512));
       }
       one.reAdd(1);
@@ -350,10 +350,12 @@ class SharedArrayTest {
       TestNode two = cluster.joinIdle();
       assertThat(two.array().status().neededChunks()).isZero();
       assertThat(two.array().status().dirtyChunks()).isZero();
-      var geometry = one.array().parts().bitmap().geometry();
+      var geometry = ArrayInternals.of(one.array()).bitmap().geometry();
       var area =
           SlotStorage.area(
-              cluster.superblock(0), geometry, one.array().parts().bitmap().header().slots());
+              cluster.superblock(0),
+              geometry,
+              ArrayInternals.of(one.array()).bitmap().header().slots());
       long start = area.pageOffsetBytes(1, 0);
       for (SimDisk disk : disks) {
         assertThat(disk.log().stream().map(SimOperation.Logged::operation))

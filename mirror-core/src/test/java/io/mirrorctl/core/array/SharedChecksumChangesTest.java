@@ -154,8 +154,8 @@ class SharedChecksumChangesTest {
   @Test
   void delayedMarksDoNotLandInWhatHasBecomeData() throws Exception {
     write(two, 0, 1);
-    two.parts().gate().hold();
-    CompletableFuture<Void> delayed = start(two.checksums()::writeMarks);
+    ArrayInternals.of(two).gate().hold();
+    CompletableFuture<Void> delayed = start(ArrayInternals.of(two).checksums()::writeMarks);
     await()
         .until(() ->
             two.waits().stream()
@@ -164,7 +164,7 @@ class SharedChecksumChangesTest {
     grow(APART);
     int oldMarks = BLOCKS + 1 + second.slot();
     write(one, oldMarks, 7);
-    two.parts().gate().resume();
+    ArrayInternals.of(two).gate().resume();
     delayed.get();
     assertThat(read(one, oldMarks)).as("client data").isEqualTo(content(7));
     assertAllNodesMaintainChecksums();

@@ -188,7 +188,7 @@ class SharedChecksumsTest {
     assertThat(overtaken).isTrue();
     CrashBench.copyAll(two);
     two.clearIdleBits();
-    assertThat(two.parts().bitmap().dirtyChunks()).isZero();
+    assertThat(ArrayInternals.of(two).bitmap().dirtyChunks()).isZero();
     assertTrueOnDisks(disks);
   }
 

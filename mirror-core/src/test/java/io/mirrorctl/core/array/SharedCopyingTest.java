@@ -349,9 +349,10 @@ class SharedCopyingTest {
     try (DiskSharers cluster = new DiskSharers(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      ArrayParts parts = one.array().parts();
+      ArrayInternals parts = ArrayInternals.of(one.array());
       int reader =
-          new ReaderChoice(parts)
+          parts
+              .readers()
               .parts(parts.members().current(), 0, 4096, 1, false)
               .getFirst()
               .leg()
@@ -366,7 +367,7 @@ class SharedCopyingTest {
       var write = start(() -> two.write(0, 1, 4096));
       awaitThat(
           "the write has finished or waits",
-          () -> write.isDone() || !two.array().parts().suspended().waits().isEmpty());
+          () -> write.isDone() || !ArrayInternals.of(two.array()).suspended().waits().isEmpty());
       repair.go();
       finish(read);
       finish(write);

@@ -63,7 +63,7 @@ class SharedDisksTest {
       SimDisk snapshot = DiskImage.of(disks.get(1)).disk("snapshot", ArrayRig.DISK_BYTES);
       way.meets(snapshot);
       writer.write(0, 2, CHUNK);
-      writer.array().parts().bitmap().sweep();
+      ArrayInternals.of(writer.array()).bitmap().sweep();
       assertThatThrownBy(() -> way.meets(snapshot))
           .hasMessageContaining("an older state of itself");
       way.meets(disks.get(1));
@@ -79,18 +79,16 @@ class SharedDisksTest {
       writer.write(0, 1, CHUNK);
       SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
       other.disk(1).leadsTo(copy);
-      Leg leg = other.array().parts().members().current().legs().get(1);
-      other.array().parts().expected().check(leg, ExpectedDisks.Look.CLOSE);
+      Leg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
+      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE);
       writer.write(0, 2, CHUNK);
-      writer.array().parts().bitmap().sweep();
-      other
-          .array()
-          .parts()
+      ArrayInternals.of(writer.array()).bitmap().sweep();
+      ArrayInternals.of(other.array())
           .expected()
           .check(leg, ExpectedDisks.Look.PATIENT); // the writer may be losing its path
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
-      assertThatThrownBy(
-              () -> other.array().parts().expected().check(leg, ExpectedDisks.Look.CLOSE))
+      assertThatThrownBy(() ->
+              ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE))
           .hasMessageContaining("older state");
       awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
       assertThat(other.read(0, CHUNK)).isEqualTo(filled(2));

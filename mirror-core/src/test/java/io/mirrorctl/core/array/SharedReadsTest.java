@@ -48,8 +48,8 @@ class SharedReadsTest {
 
   /** The disk from which all nodes read, and the other one. */
   private final int usual =
-      ReadPolicy.CLUSTERED
-          .choose(one.parts().members().current(), 0, true, _ -> true)
+      ReadSelection.CLUSTERED
+          .choose(ArrayInternals.of(one).members().current(), 0, true, _ -> true)
           .orElseThrow()
           .role();
 
@@ -175,7 +175,7 @@ class SharedReadsTest {
   void aWriteWhileItsPageIsStoredStaysStale() throws IOException {
     write(two, 1, 1);
     two.clearIdleBits();
-    long page = DATA + two.checksums().kept().orElseThrow().area().pageAt(0);
+    long page = DATA + ArrayInternals.of(two).checksums().kept().orElseThrow().area().pageAt(0);
     AtomicBoolean raced =
         once(
             second.disk(0)::hook,
@@ -316,14 +316,16 @@ class SharedReadsTest {
   void aCompareAndWriteReleasesItsRangeForTheRepair() throws IOException {
     corrupt(usual, 0, ROT);
     AtomicBoolean announced =
-        cluster.once("announced", () -> assertThat(one.parts().ranges().size()).isZero());
+        cluster.once(
+            "announced", () -> assertThat(ArrayInternals.of(one).ranges().size()).isZero());
     boolean matched =
         one.device()
             .update(
                 0,
                 BLOCK_BYTES,
                 held ->
-                    held.equals(ByteBuffer.wrap(content(0))) && one.parts().ranges().size() == 1,
+                    held.equals(ByteBuffer.wrap(content(0)))
+                        && ArrayInternals.of(one).ranges().size() == 1,
                 WriteOption.NONE);
     assertThat(matched).isTrue();
     assertThat(announced).isTrue();

@@ -329,7 +329,9 @@ final class SharedRun {
     for (int disk = 0; disk < disks.size(); disk++) {
       for (TestNode each : cluster.nodes()) {
         if (each.disk(disk).heals()) {
-          each.array().parts().syncGate().wake(); // else it rests after a pass that failed
+          ArrayInternals.of(each.array())
+              .syncGate()
+              .wake(); // else it rests after a pass that failed
         }
       }
     }

@@ -99,7 +99,7 @@ class SharedSenderDeathTest {
       two.fail(2);
       two.write(8L * CHUNK, 8, CHUNK);
       for (int other = 0; other < 3; other++) { // its events fall further behind
-        three.array().parts().members().change(set -> set);
+        ArrayInternals.of(three.array()).members().change(set -> set);
       }
     }
     if (change == Change.ACTIVATE) {
@@ -264,8 +264,8 @@ class SharedSenderDeathTest {
 
   private static void assertAgreement(
       String when, DiskSharers cluster, TestNode one, TestNode other) throws IOException {
-    MemberSet set = one.array().parts().members().current();
-    MemberSet same = other.array().parts().members().current();
+    MemberSet set = ArrayInternals.of(one.array()).members().current();
+    MemberSet same = ArrayInternals.of(other.array()).members().current();
     assertThat(same.events()).as(when).isEqualTo(set.events());
     for (int disk = 0; disk < 3; disk++) {
       assertThat(one.state(disk).getClass())

@@ -69,9 +69,11 @@ class SharedSilenceTest {
         stop.go();
       }
     });
-    new SilentDisks(one.array().parts())
+    ArrayInternals.of(one.array())
+        .silent()
         .judge(
-            one.array().parts().members().current().inSync().getLast().member().device(), "test");
+            ArrayInternals.of(one.array()).members().current().inSync().getLast().member().device(),
+            "test");
     return write;
   }
 
@@ -138,19 +140,19 @@ class SharedSilenceTest {
 
   @Test
   void onlyTheLastDiskGetsExtraTimeAndOnlyWhileNoOtherNodeWaits() throws Exception {
-    var last = one.array().parts().members().current().inSync().getFirst().member().device();
+    var last =
+        ArrayInternals.of(one.array()).members().current().inSync().getFirst().member().device();
     finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
     assertThat(one.disk(1).wasHurried()).isTrue();
 
-    one.array()
-        .parts()
+    ArrayInternals.of(one.array())
         .members()
         .change(set -> set); // after the change that has failed the other disk
-    new SilentDisks(one.array().parts()).judge(last, "test");
+    ArrayInternals.of(one.array()).silent().judge(last, "test");
     assertThat(one.disk(0).wasHurried()).isFalse();
 
     one.control().hold(Set.of(), false);
-    new SilentDisks(one.array().parts()).judge(last, "test");
+    ArrayInternals.of(one.array()).silent().judge(last, "test");
     one.control().resume();
     assertThat(one.disk(0).wasHurried()).isTrue();
   }

@@ -105,7 +105,7 @@ class SharedSizeTest {
       size(one, SMALL);
       one.array().members().growSize(full, false, true);
       assertSize(cluster, full);
-      assertThat(one.array().parts().bitmap().neededChunks()).isZero();
+      assertThat(ArrayInternals.of(one.array()).bitmap().neededChunks()).isZero();
       assertClean(cluster, disks);
     }
   }

@@ -74,11 +74,10 @@ class SyncAheadTest {
   }
 
   private void needSome(MirrorArray array) throws IOException {
-    long size = array.parts().members().current().sizeSectors();
+    long size = ArrayInternals.of(array).members().current().sizeSectors();
     for (int n = random.nextInt(12); n > 0; n--) {
       long start = random.nextLong(size);
-      array
-          .parts()
+      ArrayInternals.of(array)
           .bitmap()
           .markNeeded(new SectorRange(start, Math.min(size, start + 1 + random.nextInt(40))));
     }
@@ -104,7 +103,7 @@ class SyncAheadTest {
       next = pass.next(range.end());
     }
     assertThat(copied).as("seed %d", seed).isEqualTo(expected);
-    assertThat(ahead(pass, array.parts().members().current().sizeSectors()))
+    assertThat(ahead(pass, ArrayInternals.of(array).members().current().sizeSectors()))
         .isEqualTo(new BitSet());
     pass.abort();
   }

@@ -162,8 +162,8 @@ class TroubledMembersTest {
   void aRequestThatWaitsWhileAllAreAwayFailsNoDisk() throws IOException {
     first.away = true;
     second.away = true;
-    for (Leg leg : mirror.array().parts().members().current().inSync()) {
-      new SilentDisks(mirror.array().parts()).judge(leg.member().device(), "test");
+    for (Leg leg : ArrayInternals.of(mirror.array()).members().current().inSync()) {
+      ArrayInternals.of(mirror.array()).silent().judge(leg.member().device(), "test");
     }
     assertBothStay();
   }

@@ -294,7 +294,7 @@ class WrongDataTest {
   void aWriteUnderWayBesideAnAtomicOneIsNoWrongData() throws Exception {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
-      mirror.array().redo().create(true, BLOCK);
+      ArrayInternals.of(mirror.array()).redo().create(true, BLOCK);
       mirror.array().checksums().turnOn(Checksums.Verify.ALL);
       long sector = dataStart(disks.get(1)) + 1024;
       var other =

@@ -8,6 +8,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.array.LateRange;
+import io.mirrorctl.core.array.LateWriteAnalysis;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
@@ -349,7 +350,7 @@ final class ArrayJoin {
         boolean takenOver =
             slots.waiting().values().stream()
                 .noneMatch(gone -> gone.node() == node.settings().node());
-        port.late(LateEffects.of(late, devices, takenOver));
+        port.late(LateWriteAnalysis.effectsOf(late, devices, takenOver));
         putRight(port, seen, held);
       }
       MirrorArray mirror = open(port, seen);

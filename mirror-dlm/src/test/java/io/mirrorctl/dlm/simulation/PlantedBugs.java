@@ -40,7 +40,7 @@ final class PlantedBugs {
           bug(
               "A4",
               "a read goes to a member that is being filled",
-              "core/array/ReadPolicy",
+              "core/array/ReadSelection",
               "for (Leg leg : set.inSync()) { if (usable",
               "for (Leg leg : set.receiving()) { if (usable"),
           bug(
@@ -113,7 +113,7 @@ final class PlantedBugs {
               "T7",
               "copying and a write of the same place overlap",
               "core/array/RangeCopy",
-              "try (var _ = parts.ranges().acquire(range)) { BadBlockLog",
+              "try (var _ = ranges.acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
           bug(
               "T8",
@@ -148,7 +148,7 @@ final class PlantedBugs {
           bug(
               "R4",
               "reads take turns among members that may differ",
-              "core/array/ReadPolicy",
+              "core/array/ReadSelection",
               "return byHash(set, unit, usable);",
               "return byHash(set, TURN.incrementAndGet(), usable);"),
           bug(
@@ -272,7 +272,7 @@ final class PlantedBugs {
               "deaths",
               "a member is in sync though a node died while it was filled",
               "core/array/SyncPass",
-              "&& parts.cluster().deaths() == deaths;",
+              "&& cluster.deaths() == deaths;",
               ";"),
           bug(
               "dirty",
@@ -290,8 +290,8 @@ final class PlantedBugs {
               "source",
               "members are copied from another one than is read",
               "core/array/RangeCopy",
-              "range.startBytes() / ReadPolicy.UNIT_BYTES,",
-              "range.startBytes() / ReadPolicy.UNIT_BYTES + 5,"),
+              "range.startBytes() / ReadSelection.UNIT_BYTES,",
+              "range.startBytes() / ReadSelection.UNIT_BYTES + 5,"),
           bug(
               "settle",
               "the others are not told that the members have changed",

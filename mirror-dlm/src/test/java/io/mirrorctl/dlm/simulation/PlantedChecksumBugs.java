@@ -17,7 +17,7 @@ final class PlantedChecksumBugs {
           bug(
               "C9",
               "a takeover drops the checksum marks of the dead node",
-              "core/array/Checksums",
+              "core/array/ArrayChecksums",
               "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
               "on.keeper().replace(List.of(slot));"),
           bug(

@@ -28,5 +28,5 @@ final class PlantedRedoBugs {
               "an atomic write that has ended is done again after a death",
               "core/array/AtomicWrites",
               "uninterruptibly(place::clear);",
-              "if (parts == null) { uninterruptibly(place::clear); }"));
+              "if (redo == null) { uninterruptibly(place::clear); }"));
 }

@@ -1,0 +1,19 @@
+package io.mirrorctl.core.array;
+
+import java.io.IOException;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** Serializes the operator's commands that change the disks, the size or the checksums. */
+final class CommandLock {
+  private final ReentrantLock lock = new ReentrantLock();
+
+  /** Runs a command while no other thread runs one. */
+  void run(IoTask command) throws IOException {
+    lock.lock();
+    try {
+      command.run();
+    } finally {
+      lock.unlock();
+    }
+  }
+}

@@ -1,0 +1,31 @@
+package io.mirrorctl.core.array;
+
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
+
+/**
+ * Delivers the events of an array to its listeners. An exception from a listener does not affect
+ * the caller.
+ */
+final class EventListeners implements Consumer<ArrayEvent> {
+  private static final System.Logger LOG = System.getLogger(EventListeners.class.getName());
+
+  private final List<ArrayEvent.Listener> listeners = new CopyOnWriteArrayList<>();
+
+  void listen(ArrayEvent.Listener listener) {
+    listeners.add(listener);
+  }
+
+  @Override
+  public void accept(ArrayEvent event) {
+    for (ArrayEvent.Listener listener : listeners) {
+      try {
+        listener.happened(event);
+      } catch (RuntimeException e) {
+        LOG.log(Level.ERROR, "a listener of " + event, e);
+      }
+    }
+  }
+}
