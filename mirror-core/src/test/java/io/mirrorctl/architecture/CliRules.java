@@ -23,6 +23,16 @@ public final class CliRules {
                 .should()
                 .dependOnClassesThat()
                 .resideInAnyPackage(DlmRules.ZOOKEEPER)),
+        new Rule(
+            "cli logs by System.Logger alone",
+            noClasses()
+                .that()
+                .resideInAnyPackage(root + ".cli..", root + ".attach..")
+                .and()
+                .haveNameNotMatching(".*\\.(LateLoggers|LogSetup|PlainLog)")
+                .should()
+                .dependOnClassesThat()
+                .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
         CoreRules.noCycles(root, "cli"),
         EnvRules.time(root, "cli"),
         EnvRules.chance(root, "cli"),

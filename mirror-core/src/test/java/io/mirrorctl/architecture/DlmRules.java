@@ -97,6 +97,16 @@ public final class DlmRules {
                 .should()
                 .dependOnClassesThat()
                 .resideInAPackage(dlm + "simulation..")),
+        new Rule(
+            "dlm logs by System.Logger alone",
+            noClasses()
+                .that()
+                .resideInAnyPackage(dlm + ".")
+                .and()
+                .resideOutsideOfPackage(dlm + "log")
+                .should()
+                .dependOnClassesThat()
+                .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
         CoreRules.noCycles(root, "dlm"),
         EnvRules.time(root, "dlm"),
         EnvRules.parking(root, "dlm"),

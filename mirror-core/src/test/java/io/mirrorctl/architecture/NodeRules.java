@@ -63,7 +63,7 @@ public final class NodeRules {
                     .resideInAnyPackage(with(servers, node + ".."))
                     .should()
                     .dependOnClassesThat()
-                    .resideInAPackage("org.slf4j..")),
+                    .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
             new Rule(
                 "only the door knows the names of the first release",
                 noClasses()

@@ -82,6 +82,7 @@ class RulesBiteTest {
         "dlm.cluster waits for futures only through Await",
         List.of("dlm.cluster.Impatient.result(", "dlm.cluster.Impatient.joined("));
     found.put("nothing of dlm uses its simulation", List.of(part("dlm", "cluster")));
+    found.put("dlm logs by System.Logger alone", List.of("dlm.cluster.LogsOtherwise"));
     found.put("packages of dlm do not use each other in a circle", List.of("Slice message"));
     found.put("time in dlm comes from Env", List.of("dlm.cluster.OwnClock.time()"));
     found.put("no thread of dlm is parked for a time", List.of("dlm.cluster.OwnClock.park()"));
@@ -95,6 +96,7 @@ class RulesBiteTest {
     found.put("the node leaves ZooKeeper to dlm.zookeeper", List.of("node.daemon.KnowsZooKeeper"));
     found.put(
         "the node needs nothing that only commands need", List.of("node.daemon.KnowsPicocli"));
+
     found.put("the node logs by System.Logger alone", List.of("node.daemon.LogsOtherwise"));
     found.put(
         "only the door knows the names of the first release", List.of("node.daemon.KnowsOldNames"));
@@ -108,6 +110,7 @@ class RulesBiteTest {
       found.put("chance in " + server + " comes from Env", List.of(server + ".OwnClock.chance()"));
     }
     found.put("cli leaves ZooKeeper to dlm.zookeeper", List.of("cli.command.KnowsZooKeeper"));
+    found.put("cli logs by System.Logger alone", List.of("cli.command.LogsOtherwise"));
     found.put("packages of cli do not use each other in a circle", List.of("Slice command"));
     found.put("time in cli comes from Env", List.of("cli.command.OwnClock.time()"));
     found.put("chance in cli comes from Env", List.of("cli.command.OwnClock.chance()"));

@@ -10,6 +10,7 @@ import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Arbiter;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.JoinResult;
@@ -29,6 +30,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -40,8 +42,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
@@ -65,7 +65,7 @@ import org.slf4j.LoggerFactory;
  * always run to completion.
  */
 public final class LockManager implements AutoCloseable {
-  private static final Logger LOG = LoggerFactory.getLogger(LockManager.class);
+  private static final System.Logger LOG = DlmLogger.of(LockManager.class);
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** The earlier incarnations of all nodes in this process. */
@@ -187,7 +187,7 @@ public final class LockManager implements AutoCloseable {
 
   /** Logs a failed task. An {@link Error} indicates a broken invariant, so the node halts. */
   static void failed(@Nullable Membership membership, Throwable thrown) {
-    LOG.error("a callback of the lock manager failed", thrown);
+    LOG.log(Level.ERROR, "a callback of the lock manager failed", thrown);
     if (thrown instanceof Error && membership != null) {
       membership.halt("a task of its loop failed: " + thrown);
     }
@@ -279,7 +279,7 @@ public final class LockManager implements AutoCloseable {
           channel.close().thenCompose(_ -> lockspace.leave(Lockspace.Leaving.CLEAN)),
           "leaving lockspace " + lockspace.name());
     } catch (IOException e) {
-      LOG.warn("not left cleanly: {}", e.getMessage());
+      LOG.log(Level.WARNING, "not left cleanly: {0}", e.getMessage());
     }
   }
 
@@ -405,7 +405,7 @@ public final class LockManager implements AutoCloseable {
       }
       await(membership.leave(), "leaving the cluster");
     } catch (IOException e) {
-      LOG.warn("not left cleanly: {}", e.getMessage());
+      LOG.log(Level.WARNING, "not left cleanly: {0}", e.getMessage());
     } finally {
       end();
     }

@@ -4,9 +4,11 @@ import io.mirrorctl.core.block.FencingDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -15,15 +17,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Has the disks of one array refuse dead nodes, where they are on servers that can
  * (docs/protocols/fencing.md). Threading: any thread but the loop's; blocks.
  */
 final class ArrayFence {
-  private static final Logger LOG = LoggerFactory.getLogger(ArrayFence.class);
+  private static final System.Logger LOG = DlmLogger.of(ArrayFence.class);
 
   /** After two reads in sequence this node's view is no older than what it had seen before. */
   private static final int READS = 2;
@@ -141,10 +141,11 @@ final class ArrayFence {
   private static void fence(FencingDevice disk, Map<Integer, Long> victims, String who) {
     try {
       switch (disk.fence(victims)) {
-        case DONE -> LOG.info("{}: {} is fenced", disk.name(), who);
+        case DONE -> LOG.log(Level.INFO, "{0}: {1} is fenced", disk.name(), who);
         case BEFORE_USE ->
-            LOG.info(
-                "{} is unreachable; {} will be fenced there before the disk is used again",
+            LOG.log(
+                Level.INFO,
+                "{0} is unreachable; {1} will be fenced there before the disk is used again",
                 disk.name(),
                 who);
         case NOT_POSSIBLE -> {}

@@ -22,6 +22,7 @@ import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ClusterInfo;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.message.ChannelBinding;
@@ -29,6 +30,7 @@ import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
@@ -37,15 +39,13 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * How a node comes into an array (docs/protocols/array.md). Everything between the token and its
  * end happens while nobody changes, joins or leaves; what comes after, this node hears.
  */
 final class ArrayJoin {
-  private static final Logger LOG = LoggerFactory.getLogger(ArrayJoin.class);
+  private static final System.Logger LOG = DlmLogger.of(ArrayJoin.class);
 
   /**
    * Version of what nodes exchange, in messages and on the members; different versions are
@@ -175,7 +175,7 @@ final class ArrayJoin {
                   .leave(assembling ? Lockspace.Leaving.NEEDS_TAKEOVER : Lockspace.Leaving.CLEAN),
               "giving up the slot");
     } catch (IOException e) {
-      LOG.warn("{}: {}", name, e.getMessage());
+      LOG.log(Level.WARNING, "{0}: {1}", name, e.getMessage());
     }
   }
 
@@ -412,7 +412,10 @@ final class ArrayJoin {
           name + ": a change of the members is being put right after a death; try again");
     }
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
-    LOG.warn("{}: the other nodes wrote once more what late writes may have changed", name);
+    LOG.log(
+        Level.WARNING,
+        "{0}: the other nodes wrote once more what late writes may have changed",
+        name);
   }
 
   /**

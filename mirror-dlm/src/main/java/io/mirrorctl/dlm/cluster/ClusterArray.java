@@ -17,8 +17,10 @@ import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -26,8 +28,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * An array that this node has in use together with other nodes, from {@link ClusterNode#assemble}.
@@ -39,7 +39,7 @@ import org.slf4j.LoggerFactory;
  * requests fail, and it is of no use any more.
  */
 public final class ClusterArray implements Mirror {
-  private static final Logger LOG = LoggerFactory.getLogger(ClusterArray.class);
+  private static final System.Logger LOG = DlmLogger.of(ClusterArray.class);
 
   /** What keeps a node from stopping longer than that makes it leave as one that died. */
   private static final Duration STOP_LIMIT = Duration.ofMinutes(2);
@@ -300,7 +300,12 @@ public final class ClusterArray implements Mirror {
     }
     LeaveOutcome outcome =
         leaveLockspace(clean ? Lockspace.Leaving.CLEAN : Lockspace.Leaving.NEEDS_TAKEOVER);
-    LOG.info("{}: slot {} is given up, {}", name(), slot(), clean ? "clean" : "with bits set");
+    LOG.log(
+        Level.INFO,
+        "{0}: slot {1} is given up, {2}",
+        name(),
+        slot(),
+        clean ? "clean" : "with bits set");
     if (failure != null) {
       throw failure;
     }
@@ -336,7 +341,12 @@ public final class ClusterArray implements Mirror {
   private void awaitWrites() {
     owing = parts.control().stillOut();
     owing.ifPresent(disk ->
-        LOG.warn("{}: slot {} is kept until {} has answered all writes", name(), slot(), disk));
+        LOG.log(
+            Level.WARNING,
+            "{0}: slot {1} is kept until {2} has answered all writes",
+            name(),
+            slot(),
+            disk));
     boolean interrupted = false;
     while (owing.isPresent() && !parts.inbox().isHalted()) {
       try {
@@ -380,7 +390,7 @@ public final class ClusterArray implements Mirror {
         new PathLost(
             disk, loss.reachedBy().map(this::nodeOf).orElse(OptionalInt.empty()), loss.cause());
     String text = why.text(Integer::toString);
-    LOG.warn("{}: given up, slot {}: {}", name(), slot(), text);
+    LOG.log(Level.WARNING, "{0}: given up, slot {1}: {2}", name(), slot(), text);
     if (halted.isEmpty()) {
       halted = Optional.of(text);
     }
@@ -402,7 +412,7 @@ public final class ClusterArray implements Mirror {
       try {
         stop();
       } catch (IOException e) {
-        LOG.warn("{}: {}", name(), e.getMessage());
+        LOG.log(Level.WARNING, "{0}: {1}", name(), e.getMessage());
       }
     });
   }
@@ -436,7 +446,7 @@ public final class ClusterArray implements Mirror {
   private void closeLogged() {
     IOException failure = closeArray();
     if (failure != null) {
-      LOG.info("{}: {}", name(), failure.getMessage());
+      LOG.log(Level.INFO, "{0}: {1}", name(), failure.getMessage());
     }
   }
 

@@ -13,6 +13,7 @@ import io.mirrorctl.core.format.ClaimOwner;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Arbiter;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.member.FenceAgent;
@@ -28,6 +29,7 @@ import io.mirrorctl.dlm.member.PastLives;
 import io.mirrorctl.dlm.member.ServiceResult;
 import io.mirrorctl.dlm.member.StoreConnector;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -40,8 +42,6 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.function.Function;
 import java.util.function.Supplier;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * One node of a cluster, with the arrays that it has in use together with others. One instance is
@@ -50,7 +50,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread but callbacks; methods block.
  */
 public final class ClusterNode implements AutoCloseable {
-  private static final Logger LOG = LoggerFactory.getLogger(ClusterNode.class);
+  private static final System.Logger LOG = DlmLogger.of(ClusterNode.class);
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** Hears what happens to the node; called on its loop, must not block. */
@@ -164,7 +164,7 @@ public final class ClusterNode implements AutoCloseable {
             .start(
                 "mirror-node-" + settings.node(),
                 (_, e) -> {
-                  LOG.error("node {}: a callback failed", settings.node(), e);
+                  LOG.log(Level.ERROR, "node %s: a callback failed".formatted(settings.node()), e);
                   if (e instanceof Error) {
                     halt("a task of the node's loop failed: " + e);
                   }

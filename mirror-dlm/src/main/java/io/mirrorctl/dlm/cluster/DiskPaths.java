@@ -10,9 +10,11 @@ import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.Probes.Reach;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -21,8 +23,6 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Finds out whether a member that fails here has failed for all, or only this node has lost its
@@ -39,7 +39,7 @@ final class DiskPaths {
   /** The reason with which a node that reaches a member refuses to fail that member. */
   static final String REACHED = "reached";
 
-  private static final Logger LOG = LoggerFactory.getLogger(DiskPaths.class);
+  private static final System.Logger LOG = DlmLogger.of(DiskPaths.class);
 
   /** Notified that the array must be given up; the caller holds the token, or has its I/O held. */
   interface Listener {
@@ -195,22 +195,29 @@ final class DiskPaths {
   private boolean ask(
       Token.Held held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
-    LOG.warn("member {} is not reached from here, the other nodes are asked: {}", number, cause);
+    LOG.log(
+        Level.WARNING,
+        "member {0} is not reached from here, the other nodes are asked: {1}",
+        number,
+        cause);
     Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));
     if (refused.isPresent() && refused.get().reason().equals(REACHED)) {
       if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reach.Reached) {
-        LOG.info("member {} is reached again: it was away for a moment", number);
+        LOG.log(Level.INFO, "member {0} is reached again: it was away for a moment", number);
         return true;
       }
       if (!suspect && !array.receiving().contains(number)) {
         return true; // it is being failed for all, which the probe has noticed
       }
       if (suspect && array.isBack(number)) {
-        LOG.info("member {} answers again: it was away for a while", number);
+        LOG.log(Level.INFO, "member {0} answers again: it was away for a while", number);
         return true;
       }
       if (array.withLeftWrites().contains(number) && array.canDoWithout(Set.of(number))) {
-        LOG.warn("member {} cannot be left to the others: writes from here are still out", number);
+        LOG.log(
+            Level.WARNING,
+            "member {0} cannot be left to the others: writes from here are still out",
+            number);
         return true;
       }
       lose(new Loss(Optional.of(number), Optional.of(refused.get().slot()), cause));

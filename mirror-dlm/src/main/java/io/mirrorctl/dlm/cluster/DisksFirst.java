@@ -1,22 +1,22 @@
 package io.mirrorctl.dlm.cluster;
 
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.Collection;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Fences a node at the disks that this one shares with others, and asks the operator's agent then.
  * Threading: any thread.
  */
 final class DisksFirst implements FenceAgent {
-  private static final Logger LOG = LoggerFactory.getLogger(DisksFirst.class);
+  private static final System.Logger LOG = DlmLogger.of(DisksFirst.class);
 
   private final Collection<ArrayFence> arrays;
   private final FenceAgent agent;
@@ -54,11 +54,14 @@ final class DisksFirst implements FenceAgent {
     try {
       io.execute(() -> {
         if (atDisks(victim) instanceof Answer.NotYet) {
-          LOG.info("{}: its fence goes ahead of the next use of the disk", victim);
+          LOG.log(Level.INFO, "{0}: its fence goes ahead of the next use of the disk", victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      LOG.warn("{} is fenced with the takeover only, as there is no thread for it now", victim);
+      LOG.log(
+          Level.WARNING,
+          "{0} is fenced with the takeover only, as there is no thread for it now",
+          victim);
     }
   }
 
@@ -68,7 +71,7 @@ final class DisksFirst implements FenceAgent {
       try {
         array.fence(victim);
       } catch (IOException e) {
-        LOG.warn("{} is not fenced yet: {}", victim, e.getMessage());
+        LOG.log(Level.WARNING, "{0} is not fenced yet: {1}", victim, e.getMessage());
         answer = new Answer.NotYet(e.getMessage());
       }
     }

@@ -6,11 +6,13 @@ import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.record.PutOutcome;
 import io.mirrorctl.dlm.record.SharedRecord;
 import io.mirrorctl.dlm.record.SharedRecords;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -19,8 +21,6 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Stores the {@link InSyncRecord} of one array in ZooKeeper, and refuses starts from stale disks.
@@ -32,7 +32,7 @@ import org.slf4j.LoggerFactory;
  * fail when the session ends.
  */
 final class InSyncRegistry {
-  private static final Logger LOG = LoggerFactory.getLogger(InSyncRegistry.class);
+  private static final System.Logger LOG = DlmLogger.of(InSyncRegistry.class);
 
   private static final String KIND = "in-sync";
 
@@ -158,7 +158,11 @@ final class InSyncRegistry {
     try {
       return Optional.of(InSyncRecord.decode(stored.text()));
     } catch (IllegalArgumentException e) {
-      LOG.warn("ignoring the unreadable in-sync record of array {}: {}", key, e.getMessage());
+      LOG.log(
+          Level.WARNING,
+          "ignoring the unreadable in-sync record of array {0}: {1}",
+          key,
+          e.getMessage());
       return Optional.empty();
     }
   }

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.Bits256;
 import io.mirrorctl.dlm.message.ClusterMessage;
@@ -21,6 +22,7 @@ import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -34,8 +36,6 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 import java.util.stream.Collectors;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Does what other nodes' messages, and their coming and going, ask of the array: one after the
@@ -45,7 +45,7 @@ import org.slf4j.LoggerFactory;
  * it owes an answer to another node. It waits for the server, and is ejected after 35 s.
  */
 final class Inbox implements MessageListener {
-  private static final Logger LOG = LoggerFactory.getLogger(Inbox.class);
+  private static final System.Logger LOG = DlmLogger.of(Inbox.class);
 
   private final DiskPaths paths;
   private final IncomingDisks incoming;
@@ -214,7 +214,7 @@ final class Inbox implements MessageListener {
         try {
           array.letGo(number);
         } catch (IOException e) {
-          LOG.warn("a member cannot be removed: {}", e.getMessage());
+          LOG.log(Level.WARNING, "a member cannot be removed: {0}", e.getMessage());
           return Answer.refused("member %d is in use".formatted(number));
         }
       }
@@ -254,7 +254,7 @@ final class Inbox implements MessageListener {
           ? Answer.refused(BitmapResize.tooSmall(tooSmall.getAsInt()))
           : new Answer.Accepted();
     } catch (IOException e) {
-      LOG.warn("the array cannot get another size: {}", e.getMessage());
+      LOG.log(Level.WARNING, "the array cannot get another size: {0}", e.getMessage());
       return Answer.refused("it cannot follow, see its log");
     }
   }

@@ -7,24 +7,24 @@ import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Disks on their way into an array that this node has in use: they are used under its lease, and
  * refuse the dead nodes before they are used at all. Threading: any thread but the loop's; blocks.
  */
 final class IncomingDisks {
-  private static final Logger LOG = LoggerFactory.getLogger(IncomingDisks.class);
+  private static final System.Logger LOG = DlmLogger.of(IncomingDisks.class);
 
   /** Why a disk that a node has written to does not come back yet. */
   static final String STILL_OUT = "old writes to it have not returned";
@@ -108,7 +108,7 @@ final class IncomingDisks {
         case DiskFinder.Missing() -> Answer.refused("the disk is missing there");
       };
     } catch (IOException e) {
-      LOG.warn("{}: member {} cannot come in: {}", array, number, e.getMessage());
+      LOG.log(Level.WARNING, "{0}: member {1} cannot come in: {2}", array, number, e.getMessage());
       return Answer.refused(
           e.getCause() instanceof WritesOutException ? STILL_OUT : "cannot use member " + number);
     }
@@ -155,7 +155,7 @@ final class IncomingDisks {
       try {
         found.close();
       } catch (IOException e) {
-        LOG.info("{}: closing {}: {}", array, found.name(), e.getMessage());
+        LOG.log(Level.INFO, "{0}: closing {1}: {2}", array, found.name(), e.getMessage());
       }
     }
   }

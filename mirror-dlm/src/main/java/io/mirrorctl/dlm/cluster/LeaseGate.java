@@ -6,6 +6,8 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.log.DlmLogger;
+import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -14,8 +16,6 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * The permission of one incarnation of a node to do member I/O: while its lease is over I/O waits,
@@ -24,7 +24,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread; without a lock as long as the lease is valid.
  */
 final class LeaseGate implements IoLease {
-  private static final Logger LOG = LoggerFactory.getLogger(LeaseGate.class);
+  private static final System.Logger LOG = DlmLogger.of(LeaseGate.class);
 
   /** A renewal wakes the waiting threads; if that is ever missed, this timeout wakes them. */
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
@@ -230,7 +230,11 @@ final class LeaseGate implements IoLease {
 
   @Override
   public void late(String device, SectorRange range) {
-    LOG.warn("{}: a write of sectors {} came back after the end of the lease", device, range);
+    LOG.log(
+        Level.WARNING,
+        "{0}: a write of sectors {1} came back after the end of the lease",
+        device,
+        range);
     synchronized (late) {
       if (late.size() < MOST_LATE) {
         late.add(new LateRange(device, range));

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.message.Answer;
@@ -16,6 +17,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Cut;
 import io.mirrorctl.dlm.message.Delivery;
 import io.mirrorctl.dlm.store.Store;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -24,8 +26,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Gives up the array within seconds when requests wait for a disk server that only other nodes
@@ -42,7 +42,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread.
  */
 final class LostWays {
-  private static final Logger LOG = LoggerFactory.getLogger(LostWays.class);
+  private static final System.Logger LOG = DlmLogger.of(LostWays.class);
 
   /** The reason with which a node refuses a {@link Cut} that it has carried out. */
   private static final String CUT = "cut";
@@ -80,7 +80,7 @@ final class LostWays {
     try {
       sessions.get().cut(cut.session());
     } catch (IOException e) {
-      LOG.debug("no session with member {} is cut: {}", cut.number(), e.getMessage());
+      LOG.log(Level.DEBUG, "no session with member {0} is cut: {1}", cut.number(), e.getMessage());
       return new Answer.Accepted();
     }
     return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
@@ -117,7 +117,8 @@ final class LostWays {
         confirmed.run();
       }
     } catch (IOException e) {
-      LOG.debug("cannot ask the other nodes about member {}: {}", number, e.getMessage());
+      LOG.log(
+          Level.DEBUG, "cannot ask the other nodes about member {0}: {1}", number, e.getMessage());
     } finally {
       Future<?> _ = env.after(PAUSE, () -> probing.remove(number));
     }
@@ -136,7 +137,7 @@ final class LostWays {
         askWithToken();
       }
     } catch (IOException e) {
-      LOG.debug("asking about a disk server: {}", e.getMessage());
+      LOG.log(Level.DEBUG, "asking about a disk server: {0}", e.getMessage());
     } finally {
       Future<?> _ = env.after(PAUSE, () -> busy.set(false));
     }

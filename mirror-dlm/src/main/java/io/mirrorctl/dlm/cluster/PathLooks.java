@@ -4,7 +4,9 @@ import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.Probes.Reach;
+import io.mirrorctl.dlm.log.DlmLogger;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
@@ -12,8 +14,6 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Finds out why no in-sync member could do what a client asked here: if it is this node that has
@@ -23,7 +23,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread.
  */
 final class PathLooks {
-  private static final Logger LOG = LoggerFactory.getLogger(PathLooks.class);
+  private static final System.Logger LOG = DlmLogger.of(PathLooks.class);
 
   /** What a look has found that did not reach each member is good for so long. */
   private static final Duration KNOWN = Duration.ofSeconds(2);
@@ -111,7 +111,7 @@ final class PathLooks {
     try {
       env.io().execute(this::run);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      LOG.warn("looking at the members: {}", noThread.toString());
+      LOG.log(Level.WARNING, "looking at the members: {0}", noThread.toString());
       busy = false;
       take().complete(Outlook.AGAIN);
     }
@@ -129,7 +129,7 @@ final class PathLooks {
     try {
       found = lookAtMembers();
     } catch (IOException | RuntimeException | OutOfMemoryError e) {
-      LOG.warn("looking at the members: {}", e.toString());
+      LOG.log(Level.WARNING, "looking at the members: {0}", e.toString());
       found = Optional.of(Outlook.AGAIN);
     } finally {
       Optional<Outlook> told = isLost() ? Optional.of(Outlook.ELSEWHERE) : found;

@@ -9,20 +9,20 @@ import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * This node's turns as the one that copies between members, and all know what is being copied
@@ -32,7 +32,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: any thread but the loop's.
  */
 final class ResyncTurns {
-  private static final Logger LOG = LoggerFactory.getLogger(ResyncTurns.class);
+  private static final System.Logger LOG = DlmLogger.of(ResyncTurns.class);
   static final String RESOURCE = "resync";
 
   /** Of a window: 1 GiB, so that a granule of its mask is not more than 4 MiB. */
@@ -272,7 +272,7 @@ final class ResyncTurns {
         rest();
       } catch (IOException e) {
         // only if this node's part in the array is over: the others go by that
-        LOG.warn("a turn to copy did not end as it should: {}", e.getMessage());
+        LOG.log(Level.WARNING, "a turn to copy did not end as it should: {0}", e.getMessage());
       } finally {
         asked(true);
       }

@@ -8,7 +8,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.log.DlmLogger;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
@@ -17,8 +19,6 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Puts right what dead nodes leave: a change of the members half done, and their slots' bits
@@ -27,7 +27,7 @@ import org.slf4j.LoggerFactory;
  * joiner comes in between.
  */
 final class Takeover {
-  private static final Logger LOG = LoggerFactory.getLogger(Takeover.class);
+  private static final System.Logger LOG = DlmLogger.of(Takeover.class);
 
   /** A disk that fails just then is out of the array by the next attempt: clients wait for that. */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
@@ -128,7 +128,11 @@ final class Takeover {
 
   private void tryAgain(Optional<String> why) {
     if (!trouble.equals(why)) {
-      LOG.warn("{}: a takeover is tried again: {}", lockspace.name(), why.orElse("it failed"));
+      LOG.log(
+          Level.WARNING,
+          "{0}: a takeover is tried again: {1}",
+          lockspace.name(),
+          why.orElse("it failed"));
     }
     trouble = why;
     Future<?> _ = env.after(pause, this::start);
@@ -146,7 +150,11 @@ final class Takeover {
       array.finishWrite(gone.getKey(), waiting.keySet());
       checksums.restoreSetting(array);
       free(gone.getKey(), gone.getValue().generation());
-      LOG.info("{}: this node has taken over bitmap slot {}", lockspace.name(), gone.getKey());
+      LOG.log(
+          Level.INFO,
+          "{0}: this node has taken over bitmap slot {1}",
+          lockspace.name(),
+          gone.getKey());
     }
   }
 

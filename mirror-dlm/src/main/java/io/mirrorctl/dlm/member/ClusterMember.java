@@ -2,11 +2,13 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ViewEntry.Attempt;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
 import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreCounts;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -16,8 +18,6 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.CompletionStage;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * The conductor of one incarnation: it hears of the view, the peers and its own lease, and takes
@@ -27,7 +27,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: the loop, but for what {@link LoopMembership} asks from elsewhere.
  */
 final class ClusterMember {
-  private static final Logger LOG = LoggerFactory.getLogger(ClusterMember.class);
+  private static final System.Logger LOG = DlmLogger.of(ClusterMember.class);
 
   /** Where this incarnation stands. */
   enum Phase {
@@ -70,7 +70,7 @@ final class ClusterMember {
   }
 
   private void bug(Throwable thrown) {
-    LOG.error("node {}", settings.node(), thrown);
+    LOG.log(Level.ERROR, "node %s".formatted(settings.node()), thrown);
     if (membership != null) {
       halt(HaltCode.BUG, thrown.toString());
     }
@@ -118,7 +118,7 @@ final class ClusterMember {
     if (!joined.complete(result)) {
       return;
     }
-    LOG.warn("{}: {}", result.status(), result.text());
+    LOG.log(Level.WARNING, "{0}: {1}", result.status(), result.text());
     joinTimer.cancel();
     if (membership != null && phase != Phase.OVER) {
       vouchAfter(gate.hold(HoldCause.LEAVING));
@@ -144,7 +144,7 @@ final class ClusterMember {
     heartbeat = entered.heartbeat();
     membership = new ViewMembership(this, entered);
     membership.start(entered.sent());
-    LOG.info("{} is in the view", membership.id());
+    LOG.log(Level.INFO, "{0} is in the view", membership.id());
     if (joinTimedOut) {
       withdraw();
     } else {
@@ -212,9 +212,13 @@ final class ClusterMember {
 
   private void session(SessionEvent event) {
     switch (event) {
-      case SUSPENDED -> LOG.info("node {}: the servers do not answer", settings.node());
+      case SUSPENDED ->
+          LOG.log(Level.INFO, "node {0,number,#}: the servers do not answer", settings.node());
       case RECONNECTED -> {
-        LOG.info("node {}: the ZooKeeper servers are responding again", settings.node());
+        LOG.log(
+            Level.INFO,
+            "node {0,number,#}: the ZooKeeper servers are responding again",
+            settings.node());
         if (membership != null) {
           membership.reconnected();
         }
@@ -263,7 +267,7 @@ final class ClusterMember {
         failure instanceof CompletionException && failure.getCause() != null
             ? failure.getCause()
             : failure;
-    LOG.error("{}: a callback failed", membership.id(), cause);
+    LOG.log(Level.ERROR, "%s: a callback failed".formatted(membership.id()), cause);
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
@@ -271,7 +275,7 @@ final class ClusterMember {
     if (phase == Phase.JOINING && me.state() == ViewMember.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
-      LOG.info("{} has joined, epoch {}", membership.id(), view.epoch());
+      LOG.log(Level.INFO, "{0} has joined, epoch {1,number,#}", membership.id(), view.epoch());
       joined.complete(
           new JoinResult.Joined(membership.id(), info(view), membership.sessionTimeout()));
     }
@@ -338,7 +342,7 @@ final class ClusterMember {
       fellOut(code, text);
       return;
     }
-    LOG.error("{}: {}", code, text);
+    LOG.log(Level.ERROR, "{0}: {1}", code, text);
     haltCode = Optional.of(code);
     lease.end();
     membership.stop();
@@ -377,7 +381,7 @@ final class ClusterMember {
     try {
       return ports.listener().halted(code, text);
     } catch (RuntimeException | Error e) {
-      LOG.error("{}: the halt callback failed", membership.id(), e);
+      LOG.log(Level.ERROR, "%s: the halt callback failed".formatted(membership.id()), e);
       return CompletableFuture.failedFuture(e);
     }
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Op;
@@ -8,10 +9,9 @@ import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.Versions;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Renews this node's lease: a put of its lease entry, which stands only while nobody has touched
@@ -20,7 +20,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: the loop.
  */
 final class Renewals {
-  private static final Logger LOG = LoggerFactory.getLogger(Renewals.class);
+  private static final System.Logger LOG = DlmLogger.of(Renewals.class);
 
   /** What the node hears. */
   interface Listener {
@@ -158,7 +158,7 @@ final class Renewals {
     String why = String.valueOf(failure.getMessage());
     if (!(failure instanceof SessionLostException) && !refusal.equals(why)) {
       refusal = why;
-      LOG.warn("{}: the lease is not renewed: {}", self, why);
+      LOG.log(Level.WARNING, "{0}: the lease is not renewed: {1}", self, why);
     }
   }
 

@@ -2,8 +2,10 @@ package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
 import io.mirrorctl.dlm.store.Op;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -11,8 +13,6 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * This node's place in the view: renews its lease, does its part of each stage of a regroup, ejects
@@ -21,7 +21,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: the loop; the lockspaces' questions may come from anywhere.
  */
 final class ViewMembership implements Standing {
-  private static final Logger LOG = LoggerFactory.getLogger(ViewMembership.class);
+  private static final System.Logger LOG = DlmLogger.of(ViewMembership.class);
 
   private final ClusterMember member;
   private final MemberSettings settings;
@@ -140,7 +140,7 @@ final class ViewMembership implements Standing {
           member.phase() == ClusterMember.Phase.JOINING
               || member.phase() == ClusterMember.Phase.MEMBER;
       if (doesIo && !member.gate().causes().contains(HoldCause.LEASE)) {
-        LOG.warn("{}: the lease is over, I/O is held", self);
+        LOG.log(Level.WARNING, "{0}: the lease is over, I/O is held", self);
         watched(member.gate().hold(HoldCause.LEASE));
       }
     }
@@ -241,7 +241,7 @@ final class ViewMembership implements Standing {
     if (!sameEpoch || newer.stage() != stage) {
       epoch = newer.epoch();
       stage = newer.stage();
-      LOG.debug("{}: epoch {}, {}: {}", self, epoch, stage, newer.cause());
+      LOG.log(Level.DEBUG, "{0}: epoch {1,number,#}, {2}: {3}", self, epoch, stage, newer.cause());
     }
     if (working && !sameEpoch) {
       try {

@@ -7,17 +7,17 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.ServiceResult;
+import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * Binds a lockspace, the broadcasts in it and the membership of its node to each other:
@@ -35,7 +35,7 @@ import org.slf4j.LoggerFactory;
  * that of membership and lockspace.
  */
 public final class ChannelBinding {
-  private static final Logger LOG = LoggerFactory.getLogger(ChannelBinding.class);
+  private static final System.Logger LOG = DlmLogger.of(ChannelBinding.class);
 
   /** After so long an ejection is asked for again that the servers did not hear. */
   private static final Duration RETRY = Duration.ofSeconds(1);
@@ -111,7 +111,7 @@ public final class ChannelBinding {
   }
 
   private void eject(int slot, Incarnation victim, String reason) {
-    LOG.warn("lockspace {}: {} is ejected: {}", name(), victim, reason);
+    LOG.log(Level.WARNING, "lockspace {0}: {1} is ejected: {2}", name(), victim, reason);
     var _ =
         membership
             .eject(victim, Membership.Vouch.NO, reason)

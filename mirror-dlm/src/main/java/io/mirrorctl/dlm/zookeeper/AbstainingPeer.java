@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.dlm.log.DlmLogger;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
@@ -21,7 +22,7 @@ import org.jspecify.annotations.Nullable;
  * candidate.
  */
 final class AbstainingPeer extends QuorumPeer {
-  private static final System.Logger LOG = System.getLogger(AbstainingPeer.class.getName());
+  private static final System.Logger LOG = DlmLogger.of(AbstainingPeer.class);
 
   /** The first transaction of the first epoch. */
   private static final long FIRST_ZXID = (1L << 32) + 1;

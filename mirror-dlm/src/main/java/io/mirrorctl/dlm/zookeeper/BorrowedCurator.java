@@ -1,9 +1,11 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StorePath;
+import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -13,12 +15,10 @@ import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.proto.CreateRequest;
 import org.jspecify.annotations.Nullable;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /** Opens stores on an application's Curator client, with its credentials, namespace and ACLs. */
 public final class BorrowedCurator {
-  private static final Logger LOG = LoggerFactory.getLogger(BorrowedCurator.class);
+  private static final System.Logger LOG = DlmLogger.of(BorrowedCurator.class);
 
   private final CuratorFramework curator;
   private final String root;
@@ -74,7 +74,7 @@ public final class BorrowedCurator {
       return ((CreateRequest) creation.toRequestRecord()).getAcl();
     } catch (Exception e) {
       // Without an ACL, the servers reject the request, and the failure reaches its caller.
-      LOG.error("the Curator client cannot determine the ACL of {}", path, e);
+      LOG.log(Level.ERROR, "the Curator client cannot determine the ACL of %s".formatted(path), e);
       return new ArrayList<>();
     }
   }

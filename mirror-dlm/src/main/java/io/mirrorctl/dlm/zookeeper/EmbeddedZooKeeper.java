@@ -1,7 +1,9 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.net.BindException;
 import java.net.InetSocketAddress;
 import java.nio.file.Path;
@@ -14,8 +16,6 @@ import org.apache.zookeeper.server.DatadirCleanupManager;
 import org.apache.zookeeper.server.ServerConfig;
 import org.apache.zookeeper.server.ZooKeeperServerMain;
 import org.apache.zookeeper.util.ServiceUtils;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * A ZooKeeper server of its own for nodes that all run on this host. What it has answered is on the
@@ -63,7 +63,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  private static final Logger LOG = LoggerFactory.getLogger(EmbeddedZooKeeper.class);
+  private static final System.Logger LOG = DlmLogger.of(EmbeddedZooKeeper.class);
   private static final long START_SECONDS = 60;
   private static final int KEPT_SNAPSHOTS = 3;
   private static final int PURGE_HOURS = 24;
@@ -94,8 +94,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
           "zookeeper.forceSync=no is set: ZooKeeper could lose changes that it has acknowledged");
     }
     System.setProperty("zookeeper.admin.enableServer", "false");
-    ServiceUtils.setSystemExitProcedure(
-        code -> LOG.error("ZooKeeper wanted this process to exit with code {}", code));
+    ServiceUtils.setSystemExitProcedure(code ->
+        LOG.log(Level.ERROR, "ZooKeeper wanted this process to exit with code {0,number,#}", code));
     DataDirectory directory = DataDirectory.claim(options.directory());
     boolean serves = false;
     try {
@@ -119,8 +119,9 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
         if (!(e.getCause() instanceof BindException)) {
           throw e;
         }
-        LOG.warn(
-            "ZooKeeper in {} cannot listen on its previous port {}, which is in use;"
+        LOG.log(
+            Level.WARNING,
+            "ZooKeeper in {0} cannot listen on its previous port {1}, which is in use;"
                 + " clients configured with that port will not be able to connect",
             directory,
             last);
@@ -173,7 +174,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
       started.completeExceptionally(new IOException("ended at once"));
     } catch (Exception | Error e) {
       if (!started.completeExceptionally(e)) {
-        LOG.error("ZooKeeper in {} failed", directory, e);
+        LOG.log(Level.ERROR, "ZooKeeper in %s failed".formatted(directory), e);
       }
     } finally {
       ended.complete(null);

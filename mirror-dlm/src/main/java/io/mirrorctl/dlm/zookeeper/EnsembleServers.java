@@ -2,7 +2,9 @@ package io.mirrorctl.dlm.zookeeper;
 
 import static io.mirrorctl.dlm.zookeeper.EnsembleConfiguration.isThisHost;
 
+import io.mirrorctl.dlm.log.DlmLogger;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
@@ -17,8 +19,6 @@ import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
-import org.slf4j.Logger;
-import org.slf4j.LoggerFactory;
 
 /**
  * The servers of an ensemble while they are replaced one by one, by dynamic reconfiguration. What
@@ -29,7 +29,7 @@ import org.slf4j.LoggerFactory;
  * <p>Threading: safe from any thread.
  */
 final class EnsembleServers {
-  private static final Logger LOG = LoggerFactory.getLogger(EnsembleServers.class);
+  private static final System.Logger LOG = DlmLogger.of(EnsembleServers.class);
 
   /** Of this process, by the servers that were configured: a new session needs them too. */
   private static final Map<String, Known> KNOWN = new ConcurrentHashMap<>();
@@ -119,7 +119,10 @@ final class EnsembleServers {
       if (before.members.contains(member) || diagnosis.isUp(member)) {
         members.add(member);
       } else {
-        LOG.warn("ZooKeeper has a new server {}, which does not answer this host", member);
+        LOG.log(
+            Level.WARNING,
+            "ZooKeeper has a new server {0}, which does not answer this host",
+            member);
       }
     }
     for (String member : members) {
@@ -141,15 +144,16 @@ final class EnsembleServers {
 
   private void use(String servers) {
     if (!servers.equals(used)) {
-      LOG.warn(
-          "ZooKeeper's servers are now {}; before this process starts again, configure them in place of {}",
+      LOG.log(
+          Level.WARNING,
+          "ZooKeeper''s servers are now {0}; before this process starts again, configure them in place of {1}",
           servers,
           configured);
       try {
         session.updateServerList(servers);
         used = servers;
       } catch (IOException e) {
-        LOG.warn("ZooKeeper's new servers {} cannot be used", servers, e);
+        LOG.log(Level.WARNING, "ZooKeeper's new servers %s cannot be used".formatted(servers), e);
       }
     }
   }

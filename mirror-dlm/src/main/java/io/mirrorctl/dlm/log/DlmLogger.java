@@ -1,0 +1,81 @@
+package io.mirrorctl.dlm.log;
+
+import java.text.MessageFormat;
+import java.util.ResourceBundle;
+import org.jspecify.annotations.Nullable;
+import org.slf4j.LoggerFactory;
+
+/**
+ * A {@link System.Logger} that writes to SLF4J.
+ *
+ * <p>All of mirrorctl logs through the {@code System.Logger} interface. Programs that embed the
+ * lock manager expect its messages in SLF4J, next to those of ZooKeeper. This class delivers them
+ * there without SLF4J's platform bridge, which would also redirect the rest of the program's
+ * logging.
+ */
+public final class DlmLogger implements System.Logger {
+  private final org.slf4j.Logger target;
+
+  private DlmLogger(org.slf4j.Logger target) {
+    this.target = target;
+  }
+
+  /** Returns the logger that is named after a class. */
+  public static System.Logger of(Class<?> owner) {
+    return new DlmLogger(LoggerFactory.getLogger(owner));
+  }
+
+  @Override
+  public String getName() {
+    return target.getName();
+  }
+
+  @Override
+  public boolean isLoggable(Level level) {
+    return level != Level.OFF && target.isEnabledForLevel(toSlf4j(level));
+  }
+
+  @Override
+  public void log(
+      Level level,
+      @Nullable ResourceBundle bundle,
+      @Nullable String message,
+      @Nullable Throwable thrown) {
+    if (!isLoggable(level)) {
+      return;
+    }
+    switch (toSlf4j(level)) {
+      case TRACE -> target.trace(message, thrown);
+      case DEBUG -> target.debug(message, thrown);
+      case INFO -> target.info(message, thrown);
+      case WARN -> target.warn(message, thrown);
+      case ERROR -> target.error(message, thrown);
+    }
+  }
+
+  @Override
+  public void log(
+      Level level,
+      @Nullable ResourceBundle bundle,
+      @Nullable String format,
+      @Nullable Object @Nullable ... parameters) {
+    if (isLoggable(level)) {
+      boolean isPlainText = format == null || parameters == null || parameters.length == 0;
+      log(
+          level,
+          bundle,
+          isPlainText ? format : MessageFormat.format(format, parameters),
+          (Throwable) null);
+    }
+  }
+
+  private static org.slf4j.event.Level toSlf4j(Level level) {
+    return switch (level) {
+      case ALL, TRACE -> org.slf4j.event.Level.TRACE;
+      case DEBUG -> org.slf4j.event.Level.DEBUG;
+      case INFO -> org.slf4j.event.Level.INFO;
+      case WARNING -> org.slf4j.event.Level.WARN;
+      case ERROR, OFF -> org.slf4j.event.Level.ERROR;
+    };
+  }
+}

@@ -1,0 +1,6 @@
+/**
+ * Sends the log of the lock manager to SLF4J.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.dlm.log;
