@@ -43,9 +43,10 @@ public final class JavaAdvice {
       return original;
     }
     ArrayException rewritten =
-        original.reason() == ArrayException.Reason.PROTECTED
-            ? ArrayException.refused(message)
-            : ArrayException.failed(message);
+        (original.reason() == ArrayException.Reason.PROTECTED
+                ? ArrayException.refused(message)
+                : ArrayException.failed(message))
+            .withRemedy(ArrayException.remedyOf(original));
     rewritten.setStackTrace(original.getStackTrace());
     Arrays.stream(original.getSuppressed()).forEach(rewritten::addSuppressed);
     return rewritten;

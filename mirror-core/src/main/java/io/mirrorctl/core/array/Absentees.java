@@ -72,14 +72,18 @@ record Absentees(List<Placed> placed, Superblock freshest, ImmutableSortedSet<In
       return List.of(Notices.WITHOUT + described());
     }
     throw ArrayException.refused(
-        replaced.isEmpty()
-            ? ("%d of %d members are missing or stale (%s); reconnect any missing disks and"
-                    + " try again. Otherwise, if no other node is using the array, --run starts the"
-                    + " array without them, and data that only they hold is lost when they are"
-                    + " re-added%s")
-                .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
-            : "%s; start the array with the replacement disk, which is currently missing"
-                .formatted(String.join("; ", replaced)));
+            replaced.isEmpty()
+                ? ("%d of %d members are missing or stale (%s); reconnect any missing disks and"
+                        + " try again. Otherwise, if no other node is using the array, --run starts the"
+                        + " array without them, and data that only they hold is lost when they are"
+                        + " re-added%s")
+                    .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
+                : "%s; start the array with the replacement disk, which is currently missing"
+                    .formatted(String.join("; ", replaced)))
+        .withRemedy(
+            replaced.isEmpty()
+                ? ArrayException.Remedy.DEGRADED_START
+                : ArrayException.Remedy.UNSPECIFIED);
   }
 
   /**

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import com.google.common.base.Throwables;
 import java.io.IOException;
 import java.util.List;
 
@@ -15,11 +16,27 @@ public final class ArrayException extends IOException {
     PROTECTED
   }
 
+  /** What it takes to start an array whose assembly was refused. */
+  public enum Remedy {
+    /** Only the message describes what to do. */
+    UNSPECIFIED,
+    /** Members are missing, and a degraded start would proceed without them. */
+    DEGRADED_START,
+    /** An operator has to intervene, usually with force. A degraded start is not enough. */
+    OPERATOR
+  }
+
   private final Reason reason;
+  private final Remedy remedy;
 
   private ArrayException(Reason reason, String message, Throwable cause) {
+    this(reason, Remedy.UNSPECIFIED, message, cause);
+  }
+
+  private ArrayException(Reason reason, Remedy remedy, String message, Throwable cause) {
     super(message, cause);
     this.reason = reason;
+    this.remedy = remedy;
   }
 
   /** What was asked for cannot be done. */
@@ -49,6 +66,21 @@ public final class ArrayException extends IOException {
     return causes.isEmpty()
         ? this
         : new ArrayException(reason, String.join("; ", causes) + "; " + getMessage(), this);
+  }
+
+  /** Returns a copy of this exception with a remedy. */
+  public ArrayException withRemedy(Remedy needed) {
+    return new ArrayException(reason, needed, getMessage(), getCause());
+  }
+
+  /** Returns the remedy of a failure, or of the first of its causes that has one. */
+  public static Remedy remedyOf(Throwable failure) {
+    for (Throwable cause : Throwables.getCausalChain(failure)) {
+      if (cause instanceof ArrayException e && e.remedy != Remedy.UNSPECIFIED) {
+        return e.remedy;
+      }
+    }
+    return Remedy.UNSPECIFIED;
   }
 
   public Reason reason() {

@@ -110,10 +110,11 @@ final class Assembly {
         && !options.force()
         && !options.readOnly()) {
       throw ArrayException.refused(
-          "the array is clustered and other nodes may be using it; assemble it on a node"
-              + " of its cluster, or use --readonly. Otherwise, stop it on all other nodes"
-              + " first: --force takes it for this node alone, which destroys data if another"
-              + " node writes to it");
+              "the array is clustered and other nodes may be using it; assemble it on a node"
+                  + " of its cluster, or use --readonly. Otherwise, stop it on all other nodes"
+                  + " first: --force takes it for this node alone, which destroys data if another"
+                  + " node writes to it")
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     checkSupported(plan, kind, options.readOnly());
     SectorSize sectorSize =
@@ -149,8 +150,9 @@ final class Assembly {
             .map(Candidate::disk)
             .toList();
     return ArrayException.refused(
-        "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
-            .formatted(size.bytes(), unit(plan), String.join(", ", disks)));
+            "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
+                .formatted(size.bytes(), unit(plan), String.join(", ", disks)))
+        .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
   /** Refuses what would have to be guessed, or would harm what newer programs wrote. */

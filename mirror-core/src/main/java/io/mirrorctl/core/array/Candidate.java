@@ -73,16 +73,17 @@ record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superbl
   /** Refuses the disk because of what somebody else may have put there. */
   private ArrayException taken(String what) {
     return ArrayException.refused(
-        ("%s has %s, which may be newer than its md superblock; omit this disk to keep"
-                + " that data. Otherwise, --force uses the disk as a member, and that data is"
-                + " lost%s")
-            .formatted(
-                disk(),
-                what,
-                metadata.bitmapKind() == BitmapKind.CLUSTERED
-                    ? "; --force also takes the array from other nodes, which destroys data if they"
-                        + " still write to it"
-                    : ""));
+            ("%s has %s, which may be newer than its md superblock; omit this disk to keep"
+                    + " that data. Otherwise, --force uses the disk as a member, and that data is"
+                    + " lost%s")
+                .formatted(
+                    disk(),
+                    what,
+                    metadata.bitmapKind() == BitmapKind.CLUSTERED
+                        ? "; --force also takes the array from other nodes, which destroys data if they"
+                            + " still write to it"
+                        : ""))
+        .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
   /** Refuses the disk if it has a partition with data that none of its fellows has. */

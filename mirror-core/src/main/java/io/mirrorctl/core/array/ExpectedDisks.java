@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.WrongDiskException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -222,8 +223,7 @@ final class ExpectedDisks {
       Optional<Stranger> other = proof.other(disk, uuid, true);
       note(other);
       if (other.isPresent()) {
-        throw new DeviceException(
-            IoFailure.GONE, "another disk answers, with " + other.get().contents());
+        throw new WrongDiskException("another disk answers, with " + other.get().contents());
       }
     }
 

@@ -148,7 +148,8 @@ final class OwnershipClaims {
         continue; // it holds nothing of the array, and its claim may be long stale
       }
       if (alone && !force) {
-        throw ArrayException.refused(silenceText(silent));
+        throw ArrayException.refused(silenceText(silent))
+            .withRemedy(ArrayException.Remedy.OPERATOR);
       }
       notices.add("taken from %s, which has stopped renewing its claim".formatted(who(silent)));
     }
@@ -162,7 +163,8 @@ final class OwnershipClaims {
     }
     if (other.isPresent()) {
       release();
-      throw ArrayException.refused(livingText(other.get()));
+      throw ArrayException.refused(livingText(other.get()))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     return notices;
   }
@@ -181,7 +183,7 @@ final class OwnershipClaims {
       List<Found> found = look(places);
       for (Found one : found) {
         if (one.sight() == ClaimWatch.Sight.LIVING) {
-          throw ArrayException.refused(livingText(one));
+          throw ArrayException.refused(livingText(one)).withRemedy(ArrayException.Remedy.OPERATOR);
         }
       }
       if (found.stream().allMatch(one -> one.sight() == ClaimWatch.Sight.SILENT)) {

@@ -118,11 +118,12 @@ final class RedoReplay {
     }
     if (!options.force()) {
       throw ArrayException.failed(
-          ("an atomic write may have been interrupted, and its redo record cannot be read:"
-                  + " %s; try again with all members connected and readable. Otherwise, --force"
-                  + " discards the write, which may leave its blocks partly old and partly new")
-              .formatted(cause.getMessage()),
-          cause);
+              ("an atomic write may have been interrupted, and its redo record cannot be read:"
+                      + " %s; try again with all members connected and readable. Otherwise, --force"
+                      + " discards the write, which may leave its blocks partly old and partly new")
+                  .formatted(cause.getMessage()),
+              cause)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     notices.add("an atomic write may have been cut off, and cannot be read: " + cause.getMessage());
   }
@@ -198,11 +199,12 @@ final class RedoReplay {
     } catch (DeviceException e) {
       if (!options.force()) {
         throw ArrayException.failed(
-            ("an atomic write of %d bytes at byte %d was interrupted and cannot be finished:"
-                    + " %s; fix the disk error and try again. Otherwise, --force discards the write,"
-                    + " which may leave its blocks partly old and partly new")
-                .formatted(written.remaining(), offset, e.getMessage()),
-            e);
+                ("an atomic write of %d bytes at byte %d was interrupted and cannot be finished:"
+                        + " %s; fix the disk error and try again. Otherwise, --force discards the write,"
+                        + " which may leave its blocks partly old and partly new")
+                    .formatted(written.remaining(), offset, e.getMessage()),
+                e)
+            .withRemedy(ArrayException.Remedy.OPERATOR);
       }
       tell(offset, written, "could not be finished: " + e.getMessage());
     }

@@ -40,12 +40,13 @@ final class RedoTakeover {
         throw e;
       }
       throw ArrayException.failed(
-          ("an atomic write of a dead node cannot be finished: %s; fix the disk error if"
-                  + " possible. Otherwise, stop the array on all nodes and assemble it on one with"
-                  + " --force, which discards the write and may leave its blocks partly old and"
-                  + " partly new")
-              .formatted(e.getMessage()),
-          e);
+              ("an atomic write of a dead node cannot be finished: %s; fix the disk error if"
+                      + " possible. Otherwise, stop the array on all nodes and assemble it on one with"
+                      + " --force, which discards the write and may leave its blocks partly old and"
+                      + " partly new")
+                  .formatted(e.getMessage()),
+              e)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
 

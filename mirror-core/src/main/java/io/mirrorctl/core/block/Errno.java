@@ -84,7 +84,7 @@ enum Errno {
   static DeviceException exception(long result, String what) {
     for (Errno e : values()) {
       if (e.is(result)) {
-        return new DeviceException(e.failure, what + ": " + e.text);
+        return new DeviceException(e.failure, what + ": " + e.text, e.number);
       }
     }
     return new DeviceException(IoFailure.OTHER, what + ": errno " + -result);

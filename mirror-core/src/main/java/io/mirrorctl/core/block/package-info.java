@@ -11,8 +11,9 @@
  *   <li><b>Any device.</b> {@code BlockDevice}, with {@code BlockSizes}, {@code DeviceFeature},
  *       {@code WriteOption} and {@code SectorRange}. {@code AlignedBuffers} is the memory for
  *       requests.
- *   <li><b>Errors.</b> {@code DeviceException} has an {@code IoFailure}; {@code ElsewhereException}
- *       and {@code UnfinishedWriteException} say more.
+ *   <li><b>Errors.</b> {@code WrongDiskException} reports an unexpected disk. {@code
+ *       DeviceException} has an {@code IoFailure}; {@code ElsewhereException} and {@code
+ *       UnfinishedWriteException} say more.
  *   <li><b>Requests without a thread.</b> A {@code Transfer} joins a {@code Batch}, and ends in a
  *       {@code Burst}. {@code Submissions} gives out each {@code AioBatch}, for an {@code
  *       AioContext} of Linux AIO, and keeps requests in {@code Places}. A {@code PlainBatch} needs

@@ -64,17 +64,19 @@ final class InSyncRegistry {
         return;
       }
       throw ArrayException.refused(
-          "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
-              .formatted(e.getMessage()));
+              "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
+                  .formatted(e.getMessage()))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     if (known.isPresent() && known.get().forbids(disks)) {
       throw ArrayException.refused(
-          "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
-              .formatted(
-                  String.join(" and ", disks.inSync().keySet()),
-                  disks.inSync().size() == 1 ? "is" : "are",
-                  String.join(" and ", known.get().members().disks().values()),
-                  known.get().members().events()));
+              "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
+                  .formatted(
+                      String.join(" and ", disks.inSync().keySet()),
+                      disks.inSync().size() == 1 ? "is" : "are",
+                      String.join(" and ", known.get().members().disks().values()),
+                      known.get().members().events()))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
 

@@ -3,7 +3,6 @@ package io.mirrorctl.node.answer;
 import com.google.common.base.Strings;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.IoFailure;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
@@ -31,7 +30,7 @@ public record Failure(ExitCode code, String text) {
           new Failure(
               a.reason() == ArrayException.Reason.PROTECTED ? ExitCode.PROTECTED : ExitCode.FAILED,
               a.getMessage());
-      case DeviceException d -> failed(withAdvice(d.getMessage(), d.failure()));
+      case DeviceException d -> failed(withAdvice(d));
       case NoSuchFileException f -> failed(f.getFile() + ": no such file or directory");
       case AccessDeniedException f ->
           failed(f.getFile() + ": permission denied; run as a user with access, usually root");
@@ -56,19 +55,20 @@ public record Failure(ExitCode code, String text) {
     return Strings.isNullOrEmpty(e.getMessage()) ? "" : ": " + e.getMessage();
   }
 
-  /** Some advice where the message gives none. */
-  private static String withAdvice(String message, IoFailure failure) {
+  /** Adds advice to a message that has none. In all messages, advice follows a semicolon. */
+  private static String withAdvice(DeviceException e) {
+    String message = e.getMessage();
     if (message.contains(";")) {
       return message;
     }
-    if (message.endsWith("No such file or directory")) {
+    if (e.isNoSuchFile()) {
       return message + "; check the name (a file is made with truncate -s SIZE FILE)";
     }
-    return switch (failure) {
+    return switch (e.failure()) {
       case NO_SPACE -> message + "; free some space on the file system below and try again";
       case READ_ONLY ->
           message
-              + (message.endsWith("Read-only file system")
+              + (e.isReadOnlyFileSystem()
                   ? "; remount the file system read-write, or use the disk read-only"
                       + " (assemble --readonly)"
                   : "; run as a user who may write it, often root");

@@ -1,15 +1,20 @@
 package io.mirrorctl.node.answer;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class FailureTest {
 
@@ -47,6 +52,17 @@ class FailureTest {
         .startsWith("nbd://a/b: silence; see whether the disk, ");
     assertThat(Failure.of(new DeviceException(IoFailure.BUSY, "a is in use by b; stop it")).text())
         .isEqualTo("a is in use by b; stop it");
+  }
+
+  @Test
+  void theAdviceForAMissingFileDoesNotDependOnTheMessage(@TempDir Path directory) {
+    DeviceException missing =
+        catchThrowableOfType(
+            DeviceException.class,
+            () -> FileDevice.open(directory.resolve("a"), new DeviceAccess.ReadOnly()));
+
+    assertThat(Failure.of(new DeviceException(missing.failure(), "reworded", missing)).text())
+        .startsWith("reworded; check the name");
   }
 
   @Test

@@ -16,6 +16,7 @@ import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.block.VolatileDevice.Admission;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.block.WrongDiskException;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -137,11 +138,8 @@ final class DiskPath implements VolatileDevice {
     try {
       requireNonNull(admission).check(visit);
       return true;
-    } catch (DeviceException e) {
-      if (e.failure() == IoFailure.GONE && e.getMessage().startsWith("another disk")) {
-        return false;
-      }
-      throw e;
+    } catch (WrongDiskException e) {
+      return false;
     } finally {
       visit.close();
     }

@@ -415,7 +415,8 @@ final class Host {
           refusal = e.getMessage();
         }
         runs =
-            world.needsOperator() && e.getMessage().contains("--run starts the array without them");
+            world.needsOperator()
+                && ArrayException.remedyOf(e) == ArrayException.Remedy.DEGRADED_START;
       } finally {
         array = Optional.empty();
       }

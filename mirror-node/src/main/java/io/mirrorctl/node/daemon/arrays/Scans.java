@@ -7,6 +7,8 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.ScanResult;
@@ -24,7 +26,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
@@ -65,6 +69,12 @@ public final class Scans {
 
   /** Remembered arrays, which are started like configured ones. */
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
+
+  /**
+   * The arrays whose last assembly failed for a reason that only an operator can resolve. Guarded
+   * by {@link #scanning} for writing.
+   */
+  private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
   /** An array that is waited for. */
   private static final class Missing {
@@ -164,7 +174,7 @@ public final class Scans {
     return array
         .reason()
         .map(reason ->
-            waits && !reason.contains("--force") // what needs a person does not start by itself
+            waits && !needOperator.contains(array.name())
                 ? "%s; as run: true says, it starts %d s after the node with the disks that are there"
                     .formatted(reason, DISKS_MILLIS / 1000)
                 : reason);
@@ -269,6 +279,7 @@ public final class Scans {
   }
 
   private ScanResult.Entry carryOut(ScanDecision choice) throws InterruptedException {
+    needOperator.remove(choice.name());
     return switch (choice.verdict()) {
       case ScanDecision.Verdict.Running _ ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.RUNNING, null);
@@ -281,6 +292,7 @@ public final class Scans {
           UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
           yield entry(choice.name(), Optional.of(uuid), ScanResult.Outcome.ASSEMBLED, null);
         } catch (IOException e) {
+          noteRemedy(choice.name(), e);
           String reason = Strings.nullToEmpty(e.getMessage());
           String about = choice.name() + ": ";
           yield startDegraded(
@@ -306,8 +318,16 @@ public final class Scans {
           ? entry(name, uuid, ScanResult.Outcome.ASSEMBLED, null)
           : entry(name, choice.uuid(), ScanResult.Outcome.FAILED, reason);
     } catch (IOException e) {
+      noteRemedy(name, e);
       return entry(
           name, choice.uuid(), ScanResult.Outcome.FAILED, DegradedStarts.explain(reason, e));
+    }
+  }
+
+  private void noteRemedy(String array, IOException failure) {
+    if (ArrayException.remedyOf(failure) == ArrayException.Remedy.OPERATOR
+        || (failure instanceof CommandException refusal && refusal.code() == ExitCode.PROTECTED)) {
+      needOperator.add(array);
     }
   }
 

@@ -390,10 +390,11 @@ public final class ArrayDecision {
         && members.stream().map(Found::device).noneMatch(last.get().holders()::contains)) {
       refuseLeftBehind(array); // names the right disks, if they are there
       throw ArrayException.refused(
-          ("%s had been given up when the array was last in use here, on %s; start the"
-                  + " array with one of those disks. If all of them are permanently lost, use --run"
-                  + " --force; all writes that the stale disk missed are then lost")
-              .formatted(members.text(), String.join(" and ", last.get().shown())));
+              ("%s had been given up when the array was last in use here, on %s; start the"
+                      + " array with one of those disks. If all of them are permanently lost, use --run"
+                      + " --force; all writes that the stale disk missed are then lost")
+                  .formatted(members.text(), String.join(" and ", last.get().shown())))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
 
