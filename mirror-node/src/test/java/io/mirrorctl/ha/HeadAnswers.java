@@ -3,10 +3,10 @@ package io.mirrorctl.ha;
 import static com.google.common.base.Preconditions.checkState;
 
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
-import io.mirrorctl.scsi.ScsiResult;
-import io.mirrorctl.scsi.ScsiStatus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.io.ByteArrayOutputStream;
 import java.nio.ByteBuffer;
 import java.util.HashMap;

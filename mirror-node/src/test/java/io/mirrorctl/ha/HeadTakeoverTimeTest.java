@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
-import io.mirrorctl.scsi.HeadRoles;
+import io.mirrorctl.scsi.state.HeadRoles;
 import java.time.Duration;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;

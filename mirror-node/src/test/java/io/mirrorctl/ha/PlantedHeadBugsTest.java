@@ -16,7 +16,7 @@ class PlantedHeadBugsTest {
   /** In so many lives each bug shows; the rarest does in one of twenty. */
   private static final int MAX_RUNS = 100;
 
-  private static final String STATE = "scsi/LunState";
+  private static final String STATE = "scsi/state/LunState";
   private static final String GATE = "ha/SharedGate";
   private static final String LOCK = "ha/GateLock";
   private static final String RANGE = "dlm/cluster/CoherentRange";
@@ -117,21 +117,21 @@ class PlantedHeadBugsTest {
               "is under way"),
           bug(
               "a node alone does not save registrations",
-              "scsi/LunRecord",
+              "scsi/state/LunRecord",
               "sanitizing, reservations, SessionHolds.NONE,",
               "sanitizing, Reservations.NONE, SessionHolds.NONE,",
               HeadLife.ALONE,
               "the node starts with"),
           bug(
               "a node alone leaves a refused change in its store",
-              "scsi/LunStore",
+              "scsi/state/LunStore",
               "save(old);",
               "load();",
               HeadLife.ALONE,
               "the node starts with"),
           bug(
               "a node alone starts with the holds of its last process",
-              "scsi/OpenGate",
+              "scsi/state/OpenGate",
               "found.map(LunRecord::started)",
               "found",
               HeadLife.ALONE,

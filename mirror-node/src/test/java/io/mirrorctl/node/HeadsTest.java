@@ -23,7 +23,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.process.Node;
 import io.mirrorctl.node.targets.TargetChange;
 import io.mirrorctl.node.targets.TargetStatus;
-import io.mirrorctl.scsi.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.net.Socket;

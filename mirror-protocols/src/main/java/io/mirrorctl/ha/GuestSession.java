@@ -4,10 +4,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.NexusSession;
-import io.mirrorctl.scsi.Registrant;
-import io.mirrorctl.scsi.TargetPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.ArrayList;

@@ -121,7 +121,8 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * The incarnation by which {@link io.mirrorctl.scsi.NexusSession sessions} at this head name it.
+   * The incarnation by which {@link io.mirrorctl.scsi.state.NexusSession sessions} at this head
+   * name it.
    */
   public long incarnation() {
     return node.standing().incarnation();

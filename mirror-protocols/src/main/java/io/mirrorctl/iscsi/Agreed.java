@@ -1,6 +1,6 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.util.Optional;
 
 /**

@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;

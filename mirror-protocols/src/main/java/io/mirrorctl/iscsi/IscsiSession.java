@@ -9,7 +9,7 @@ import io.mirrorctl.net.Exchange;
 import io.mirrorctl.net.Patience;
 import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.Nexus;
-import io.mirrorctl.scsi.ScsiStatus;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;

@@ -1,7 +1,7 @@
 package io.mirrorctl.iscsi;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.time.Duration;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;

@@ -20,7 +20,7 @@ import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Offer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.LinkedHashMap;

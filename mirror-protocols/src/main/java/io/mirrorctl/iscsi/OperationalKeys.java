@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.iscsi.Targets.Offer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;

@@ -5,7 +5,7 @@ import io.mirrorctl.iscsi.Pdu.Digest;
 import io.mirrorctl.net.Gathered;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.Transport;
-import io.mirrorctl.scsi.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.function.BooleanSupplier;

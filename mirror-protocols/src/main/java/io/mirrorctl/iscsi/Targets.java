@@ -1,7 +1,7 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.util.List;
 import java.util.Optional;
 

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.scsi.protocol.AccessState;
+
 /** What a command needs of its unit, by which reservations and states of the unit let it pass. */
 enum Access {
   /** INQUIRY, REPORT LUNS, REQUEST SENSE: always, and unit attentions stay for the next command. */

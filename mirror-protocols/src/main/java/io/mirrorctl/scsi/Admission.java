@@ -1,5 +1,14 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.ReservationType;
+import io.mirrorctl.scsi.state.Reservations;
+import io.mirrorctl.scsi.state.Sanitizing;
 import java.util.Optional;
 
 /** Whether a command may run, by the record of its unit and what its nexus has yet to hear. */

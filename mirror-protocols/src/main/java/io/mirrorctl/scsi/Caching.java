@@ -3,6 +3,8 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Access.FLUSH;
 import static io.mirrorctl.scsi.Access.READ;
 
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.util.List;
 

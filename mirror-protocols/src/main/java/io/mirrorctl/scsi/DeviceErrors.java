@@ -2,6 +2,10 @@ package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ElsewhereException;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
 import java.io.IOException;
 
 /** How a device's errors are reported to initiators. */

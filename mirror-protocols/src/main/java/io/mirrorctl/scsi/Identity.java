@@ -4,6 +4,11 @@ import static io.mirrorctl.scsi.Access.IDENTITY;
 import static io.mirrorctl.scsi.Access.MEDIUM;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Set;

@@ -1,12 +1,14 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
 import java.nio.ByteBuffer;
 import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY that moves more than {@link BlockLimits#TRANSFER_BYTES}, as firmware and
+ * A READ, WRITE or VERIFY that moves more than {@code BlockLimits.TRANSFER_BYTES}, as firmware and
  * hypervisors send them without a look at that limit. It carries out the first piece, by a command
  * of its own; {@link #rest} goes on.
  *

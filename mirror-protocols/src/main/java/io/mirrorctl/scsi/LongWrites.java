@@ -16,7 +16,7 @@ import java.util.function.BooleanSupplier;
  * <p>Not covered: writes of EXTENDED COPY, through other heads, and of NBD clients.
  *
  * <p>The initiator may have to send the next piece yet. So a command that waits for the end holds
- * nothing by then that others wait for: it is outside the {@link LunState}, and has no range of the
+ * nothing by then that others wait for: it is outside the {@code LunState}, and has no range of the
  * array.
  *
  * <p>Threading: safe from any thread. While there are none, a look costs next to nothing.

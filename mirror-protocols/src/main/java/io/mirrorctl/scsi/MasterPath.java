@@ -3,6 +3,8 @@ package io.mirrorctl.scsi;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.NexusSession;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.UUID;
@@ -26,7 +28,7 @@ public interface MasterPath {
     /** Its CDB. */
     byte[] cdb();
 
-    /** {@link LunRecord#version} by which this head has let it pass. */
+    /** {@code LunRecord.version} by which this head has let it pass. */
     long version();
 
     /** What the initiator has sent; null for nothing. */

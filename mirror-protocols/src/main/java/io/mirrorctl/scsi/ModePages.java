@@ -1,6 +1,9 @@
 package io.mirrorctl.scsi;
 
 import com.google.common.collect.ImmutableSortedMap;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.ModeSettings;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.Collection;

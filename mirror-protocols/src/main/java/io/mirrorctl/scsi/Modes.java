@@ -3,7 +3,14 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Access.READ_SETTINGS;
 import static io.mirrorctl.scsi.Access.WRITE_SETTINGS;
 
-import io.mirrorctl.scsi.LunRecord.Cause;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.ModeSettings;
 import java.nio.ByteBuffer;
 import java.util.List;
 

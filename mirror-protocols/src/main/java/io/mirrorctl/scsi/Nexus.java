@@ -1,5 +1,6 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.Closeable;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;

@@ -1,6 +1,13 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.util.HexFormat;
 import java.util.function.Predicate;
@@ -124,7 +131,7 @@ final class Opcode {
     return this;
   }
 
-  /** It is about the blocks that its data name, an {@link UnmapList}. */
+  /** It is about the blocks that its data name, an {@code UnmapList}. */
   Opcode listing() {
     lists = true;
     return this;

@@ -3,6 +3,9 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Access.IDENTITY;
 
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Sense;
 import java.util.Comparator;
 import java.util.List;
 import java.util.stream.Stream;

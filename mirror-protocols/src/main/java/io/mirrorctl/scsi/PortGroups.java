@@ -1,5 +1,8 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.util.List;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;

@@ -5,6 +5,12 @@ import static io.mirrorctl.scsi.Access.WRITE;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.Span;
+import io.mirrorctl.scsi.protocol.UnmapList;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;

@@ -3,7 +3,15 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Access.NONE;
 import static io.mirrorctl.scsi.Access.REMOVAL;
 
-import io.mirrorctl.scsi.LunRecord.Cause;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.NexusSession;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;

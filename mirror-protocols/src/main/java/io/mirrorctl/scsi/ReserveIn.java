@@ -1,6 +1,10 @@
 package io.mirrorctl.scsi;
 
-import io.mirrorctl.scsi.Reservations.Held;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.Registrant;
+import io.mirrorctl.scsi.state.Reservations;
+import io.mirrorctl.scsi.state.Reservations.Held;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.function.Function;

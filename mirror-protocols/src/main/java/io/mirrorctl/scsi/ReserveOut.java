@@ -1,7 +1,16 @@
 package io.mirrorctl.scsi;
 
-import io.mirrorctl.scsi.LunRecord.Cause;
-import io.mirrorctl.scsi.RegistrationRequest.Action;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
+import io.mirrorctl.scsi.state.RegistrationRequest;
+import io.mirrorctl.scsi.state.RegistrationRequest.Action;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.List;

@@ -1,6 +1,12 @@
 package io.mirrorctl.scsi;
 
-import io.mirrorctl.scsi.LunRecord.Cause;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.Sanitizing;
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
 import java.util.List;

@@ -2,6 +2,7 @@ package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.nio.ByteBuffer;
 import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;

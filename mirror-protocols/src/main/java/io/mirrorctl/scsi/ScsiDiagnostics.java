@@ -4,6 +4,10 @@ import static io.mirrorctl.scsi.Access.NONE;
 import static io.mirrorctl.scsi.Access.READ;
 import static io.mirrorctl.scsi.Access.WRITE_SETTINGS;
 
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
 import java.nio.ByteBuffer;
 import java.util.List;
 

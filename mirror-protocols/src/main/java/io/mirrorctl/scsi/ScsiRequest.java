@@ -1,6 +1,13 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.Span;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.protocol.UnmapList;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 

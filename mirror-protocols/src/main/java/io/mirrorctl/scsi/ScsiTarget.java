@@ -2,6 +2,11 @@ package io.mirrorctl.scsi;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
 import java.util.Collections;
 import java.util.SortedMap;
 import java.util.TreeMap;

@@ -4,6 +4,15 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.NexusSession;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;

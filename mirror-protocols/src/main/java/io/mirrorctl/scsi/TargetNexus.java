@@ -1,5 +1,10 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.NexusSession;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.List;

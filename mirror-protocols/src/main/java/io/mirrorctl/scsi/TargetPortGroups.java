@@ -1,7 +1,16 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.LunRecord.Cause;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;

@@ -1,8 +1,14 @@
 package io.mirrorctl.scsi;
 
-import io.mirrorctl.scsi.LunRecord.Cause;
-import io.mirrorctl.scsi.LunRecord.Change;
-import io.mirrorctl.scsi.Reservations.Held;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.LunRecord.Change;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
+import io.mirrorctl.scsi.state.Reservations;
+import io.mirrorctl.scsi.state.Reservations.Held;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.Optional;

@@ -5,6 +5,11 @@ import static io.mirrorctl.scsi.Access.WRITE;
 import static io.mirrorctl.scsi.Opcode.Amount.BLOCKS;
 
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;

@@ -3,6 +3,7 @@ package io.mirrorctl.scsi;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import org.jspecify.annotations.Nullable;
 
 /**

@@ -3,6 +3,12 @@ package io.mirrorctl.scsi;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.collect.ImmutableSortedMap;
+import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.CopyList;
+import io.mirrorctl.scsi.protocol.CopyResults;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.TargetPort;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.HexFormat;

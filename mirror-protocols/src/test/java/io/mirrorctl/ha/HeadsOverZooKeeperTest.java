@@ -4,12 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunRecord.Cause;
-import io.mirrorctl.scsi.LunRecord.Change;
-import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.ModeSettings;
-import io.mirrorctl.scsi.Refusal;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.LunRecord.Change;
+import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.ModeSettings;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.UUID;

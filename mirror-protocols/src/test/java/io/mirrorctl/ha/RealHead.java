@@ -1,8 +1,8 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunState;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
 import java.util.Map;
 import java.util.UUID;
@@ -23,7 +23,7 @@ public final class RealHead implements AutoCloseable {
     return SharedGate.open(gates, array, 1);
   }
 
-  /** See {@link io.mirrorctl.scsi.NexusSession#head}. */
+  /** See {@link io.mirrorctl.scsi.state.NexusSession#head}. */
   public long incarnation() {
     return gates.incarnation();
   }

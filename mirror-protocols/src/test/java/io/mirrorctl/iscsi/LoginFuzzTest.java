@@ -15,7 +15,7 @@ import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Credentials;
 import io.mirrorctl.iscsi.TextRequests.TextAnswer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;

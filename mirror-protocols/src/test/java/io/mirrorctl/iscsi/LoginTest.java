@@ -10,7 +10,7 @@ import io.mirrorctl.iscsi.Login.LoginRequest;
 import io.mirrorctl.iscsi.Login.LoginStatus;
 import io.mirrorctl.iscsi.Targets.Chap;
 import io.mirrorctl.iscsi.Targets.Credentials;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.HashMap;

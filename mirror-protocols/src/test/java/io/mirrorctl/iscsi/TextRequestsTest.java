@@ -12,7 +12,7 @@ import io.mirrorctl.iscsi.Targets.Offer;
 import io.mirrorctl.iscsi.Targets.PortalAddress;
 import io.mirrorctl.iscsi.TextRequests.TextAnswer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.net.InetSocketAddress;
 import java.util.ArrayList;
 import java.util.HashSet;

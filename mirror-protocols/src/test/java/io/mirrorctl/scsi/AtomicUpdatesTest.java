@@ -4,6 +4,7 @@ import static io.mirrorctl.scsi.Initiator.details;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.util.Arrays;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;

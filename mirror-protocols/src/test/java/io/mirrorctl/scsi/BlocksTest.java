@@ -3,6 +3,7 @@ package io.mirrorctl.scsi;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.util.Arrays;
 import java.util.Random;
 import org.junit.jupiter.api.Test;

@@ -5,6 +5,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
 import java.io.IOException;
 import java.util.HexFormat;
 import java.util.List;

@@ -3,6 +3,7 @@ package io.mirrorctl.scsi;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.nio.ByteBuffer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;

@@ -1,11 +1,11 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.LunRecords.ALICE;
-import static io.mirrorctl.scsi.LunRecords.BOB;
-import static io.mirrorctl.scsi.LunRecords.CAROL;
-import static io.mirrorctl.scsi.LunRecords.FRESH;
-import static io.mirrorctl.scsi.LunRecords.by;
-import static io.mirrorctl.scsi.LunRecords.session;
+import static io.mirrorctl.scsi.state.LunRecords.ALICE;
+import static io.mirrorctl.scsi.state.LunRecords.BOB;
+import static io.mirrorctl.scsi.state.LunRecords.CAROL;
+import static io.mirrorctl.scsi.state.LunRecords.FRESH;
+import static io.mirrorctl.scsi.state.LunRecords.by;
+import static io.mirrorctl.scsi.state.LunRecords.session;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -13,7 +13,15 @@ import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
 import io.mirrorctl.core.Draw;
-import io.mirrorctl.scsi.RegistrationRequest.Action;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.Registrant;
+import io.mirrorctl.scsi.state.RegistrationRequest;
+import io.mirrorctl.scsi.state.RegistrationRequest.Action;
+import io.mirrorctl.scsi.state.Reservations;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.IntStream;

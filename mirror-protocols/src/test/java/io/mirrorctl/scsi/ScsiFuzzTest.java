@@ -5,6 +5,15 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.fuzz.FuzzTests;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.protocol.UnmapList;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCodec;
+import io.mirrorctl.scsi.state.ModeSettings;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;

@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.LunRecord.Cause.MODES;
+import static io.mirrorctl.scsi.state.LunRecord.Cause.MODES;
 import static java.util.Objects.requireNonNull;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -9,6 +9,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.ModeSettings;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;

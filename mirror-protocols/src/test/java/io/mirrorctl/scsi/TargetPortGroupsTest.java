@@ -1,17 +1,19 @@
 package io.mirrorctl.scsi;
 
-import static io.mirrorctl.scsi.AccessState.NON_OPTIMIZED;
-import static io.mirrorctl.scsi.AccessState.STANDBY;
-import static io.mirrorctl.scsi.AccessState.TRANSITIONING;
-import static io.mirrorctl.scsi.AccessState.UNAVAILABLE;
 import static io.mirrorctl.scsi.Initiator.bytes;
 import static io.mirrorctl.scsi.Initiator.outcome;
+import static io.mirrorctl.scsi.protocol.AccessState.NON_OPTIMIZED;
+import static io.mirrorctl.scsi.protocol.AccessState.STANDBY;
+import static io.mirrorctl.scsi.protocol.AccessState.TRANSITIONING;
+import static io.mirrorctl.scsi.protocol.AccessState.UNAVAILABLE;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.Draw;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HexFormat;

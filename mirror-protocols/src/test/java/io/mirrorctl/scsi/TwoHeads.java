@@ -2,6 +2,10 @@ package io.mirrorctl.scsi;
 
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;

@@ -4,6 +4,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.scsi.UnitNexus.UnflushedLosses;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.Registrant;
 import org.junit.jupiter.api.Test;
 
 class UnflushedLossesTest {

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import org.junit.jupiter.api.Test;
 
 /** What initiators hear that was not their doing. */

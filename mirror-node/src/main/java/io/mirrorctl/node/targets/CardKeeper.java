@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Optional;

@@ -2,7 +2,7 @@ package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.scsi.ScsiCommand;
-import io.mirrorctl.scsi.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.nio.ByteBuffer;
 import java.util.concurrent.TimeoutException;
 import java.util.function.BooleanSupplier;

@@ -1,12 +1,12 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.scsi.AccessState;
-import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.MasterPath;
-import io.mirrorctl.scsi.PortGroup;
 import io.mirrorctl.scsi.PortGroups;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;

@@ -5,7 +5,7 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.scsi.HeadRoles;
+import io.mirrorctl.scsi.state.HeadRoles;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import com.google.common.collect.ImmutableSortedMap;
-import io.mirrorctl.scsi.HeadRoles;
+import io.mirrorctl.scsi.state.HeadRoles;
 import java.util.Collection;
 import java.util.Comparator;
 import java.util.List;

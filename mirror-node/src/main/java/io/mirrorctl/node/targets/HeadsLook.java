@@ -1,10 +1,10 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.ha.link.Interlink.InterlinkStatus;
-import io.mirrorctl.scsi.AccessState;
-import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.PortGroup;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;

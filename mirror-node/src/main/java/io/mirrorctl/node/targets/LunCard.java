@@ -1,8 +1,8 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.format.NoteArea.Note;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunRecordCodec;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCodec;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;

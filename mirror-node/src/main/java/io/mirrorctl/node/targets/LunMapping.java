@@ -5,7 +5,7 @@ import static io.mirrorctl.node.targets.TargetOperations.refused;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;

@@ -4,8 +4,8 @@ import static io.mirrorctl.node.targets.TargetOperations.refused;
 
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalInt;

@@ -1,10 +1,10 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunState;
-import io.mirrorctl.scsi.Refusal;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Map;

@@ -1,10 +1,10 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Instant;

@@ -5,8 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.SmallFile;
-import io.mirrorctl.scsi.LunFile;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.state.LunFile;
+import io.mirrorctl.scsi.state.LunStore;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
 import java.nio.file.DirectoryStream;

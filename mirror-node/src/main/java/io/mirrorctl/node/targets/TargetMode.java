@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
-import io.mirrorctl.scsi.AccessState;
+import io.mirrorctl.scsi.protocol.AccessState;
 import java.util.stream.Stream;
 
 /**

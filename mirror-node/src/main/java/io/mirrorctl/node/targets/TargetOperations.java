@@ -5,7 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.scsi.LunState;
+import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;

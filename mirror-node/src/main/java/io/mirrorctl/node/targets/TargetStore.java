@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.state.LunStore;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.List;

@@ -6,9 +6,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.format.NoteArea.Note;
-import io.mirrorctl.scsi.LunRecord;
 import io.mirrorctl.scsi.Nexus;
-import io.mirrorctl.scsi.Reservations;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.Reservations;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

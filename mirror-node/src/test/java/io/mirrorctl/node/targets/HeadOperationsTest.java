@@ -3,9 +3,9 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.scsi.HeadRoles;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunState;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;

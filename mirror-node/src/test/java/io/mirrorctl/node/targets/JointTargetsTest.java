@@ -7,8 +7,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.base.Strings;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.scsi.InitiatorPort;
 import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Map;

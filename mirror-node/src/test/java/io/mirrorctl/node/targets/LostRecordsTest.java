@@ -7,11 +7,11 @@ import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.scsi.InitiatorPort;
-import io.mirrorctl.scsi.LunRecord;
-import io.mirrorctl.scsi.LunState;
 import io.mirrorctl.scsi.Nexus;
-import io.mirrorctl.scsi.Refusal;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.util.Map;

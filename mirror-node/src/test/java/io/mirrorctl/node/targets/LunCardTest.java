@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.format.NoteArea.Note;
-import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.util.SplittableRandom;
 import org.junit.jupiter.api.Test;

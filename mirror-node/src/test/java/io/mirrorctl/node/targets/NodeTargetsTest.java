@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.LunStore;
+import io.mirrorctl.scsi.state.LunStore;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -2,7 +2,7 @@ package io.mirrorctl.node.targets;
 
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
-import io.mirrorctl.scsi.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiResult;
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
 import org.jspecify.annotations.Nullable;

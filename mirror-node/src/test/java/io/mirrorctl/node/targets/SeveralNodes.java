@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.scsi.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Path;

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.Targets;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.scsi.InitiatorPort;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

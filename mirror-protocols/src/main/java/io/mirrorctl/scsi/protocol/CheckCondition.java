@@ -1,0 +1,17 @@
+package io.mirrorctl.scsi.protocol;
+
+/** Ends a command with CHECK CONDITION. */
+public final class CheckCondition extends Refusal {
+  private static final long serialVersionUID = 1L;
+
+  private final transient Sense sense;
+
+  public CheckCondition(Sense sense) {
+    super(ScsiStatus.CHECK_CONDITION, "%x/%04x".formatted(sense.key(), sense.code()));
+    this.sense = sense;
+  }
+
+  public Sense sense() {
+    return sense;
+  }
+}

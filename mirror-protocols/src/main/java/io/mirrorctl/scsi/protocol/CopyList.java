@@ -1,0 +1,122 @@
+package io.mirrorctl.scsi.protocol;
+
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * The parameter list of an EXTENDED COPY (LID1).
+ *
+ * @param id by which its initiator asks for the result
+ * @param asked whether the initiator may ask
+ * @param units NAA designators of units
+ */
+public record CopyList(int id, boolean asked, List<Long> units, List<Segment> segments) {
+  public static final int MOST_UNITS = 16;
+  public static final int MOST_SEGMENTS = 16;
+
+  /** Of all descriptors together. */
+  public static final int MOST_BYTES = 1024;
+
+  /** A unit is named by one of its designators. */
+  public static final int IDENTIFICATION = 0xe4;
+
+  public static final int BLOCK_TO_BLOCK = 0x02;
+
+  private static final int HEADER = 16;
+  private static final int UNIT_BYTES = 32;
+  private static final int SEGMENT_BYTES = 28;
+
+  /** For a unit that is named in a way in which none is named here. */
+  private static final long NO_UNIT = 0;
+
+  private static final int LIST_ID_USAGE = 0x18;
+
+  /**
+   * A run of blocks to copy.
+   *
+   * @param from index of a unit
+   * @param to the same; neither need be in the list
+   * @param blocks of the destination's size if so said, else of the source's
+   */
+  public record Segment(
+      int from, int to, boolean ofDestination, int blocks, long firstFrom, long firstTo) {}
+
+  public CopyList {
+    units = List.copyOf(units);
+    segments = List.copyOf(segments);
+  }
+
+  /**
+   * Reads a list.
+   *
+   * @param list from position 0 to the limit, not empty
+   */
+  public static CopyList read(ByteBuffer list) throws CheckCondition {
+    if (list.limit() < HEADER) {
+      throw lengthError();
+    }
+    int unitBytes = Short.toUnsignedInt(list.getShort(2));
+    long segmentBytes = Integer.toUnsignedLong(list.getInt(8));
+    long bytes = unitBytes + segmentBytes;
+    if (bytes > MOST_BYTES || HEADER + bytes > list.limit()) {
+      throw lengthError();
+    }
+    if (list.getInt(12) != 0) { // data in the list itself
+      throw new CheckCondition(Sense.inParameters(12));
+    }
+    int end = HEADER + unitBytes;
+    List<Long> units = units(list, end);
+    return new CopyList(
+        Byte.toUnsignedInt(list.get(0)),
+        (list.get(1) & LIST_ID_USAGE) == 0,
+        units,
+        segments(list, end, end + (int) segmentBytes));
+  }
+
+  private static CheckCondition lengthError() {
+    return new CheckCondition(Sense.LENGTH_ERROR);
+  }
+
+  private static List<Long> units(ByteBuffer list, int end) throws CheckCondition {
+    if (end - HEADER > MOST_UNITS * UNIT_BYTES) {
+      throw new CheckCondition(new Sense(0x5, 0x2606));
+    }
+    List<Long> units = new ArrayList<>();
+    for (int at = HEADER; at < end; at += UNIT_BYTES) {
+      if (Byte.toUnsignedInt(list.get(at)) != IDENTIFICATION) {
+        throw new CheckCondition(new Sense(0x5, 0x2607));
+      }
+      if (at + UNIT_BYTES > end) {
+        throw lengthError();
+      }
+      boolean isNaa = (list.get(at + 4) & 0xf) == 1 && (list.get(at + 5) & 0x3f) == 3;
+      units.add(isNaa && list.get(at + 7) == Long.BYTES ? list.getLong(at + 8) : NO_UNIT);
+    }
+    return units;
+  }
+
+  private static List<Segment> segments(ByteBuffer list, int from, int end) throws CheckCondition {
+    if (end - from > MOST_SEGMENTS * SEGMENT_BYTES) {
+      throw new CheckCondition(new Sense(0x5, 0x2608));
+    }
+    List<Segment> segments = new ArrayList<>();
+    for (int at = from; at < end; at += SEGMENT_BYTES) {
+      if (list.get(at) != BLOCK_TO_BLOCK) {
+        throw new CheckCondition(new Sense(0x5, 0x2609));
+      }
+      if (at + SEGMENT_BYTES > end) {
+        throw lengthError();
+      }
+      segments.add(
+          new Segment(
+              Short.toUnsignedInt(list.getShort(at + 4)),
+              Short.toUnsignedInt(list.getShort(at + 6)),
+              (list.get(at + 1) & 0x02) != 0,
+              Short.toUnsignedInt(list.getShort(at + 10)),
+              list.getLong(at + 12),
+              list.getLong(at + 20)));
+    }
+    return segments;
+  }
+}

@@ -1,0 +1,82 @@
+package io.mirrorctl.scsi.protocol;
+
+import java.nio.ByteBuffer;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * What became of the copies that one nexus has asked one unit for, by their list identifiers.
+ *
+ * <p>Threading: safe from any thread.
+ */
+public final class CopyResults {
+  /** The oldest is forgotten for the next one. */
+  public static final int MOST = 16;
+
+  private static final int TRANSFERRED_KIB = 1;
+
+  private final Map<Integer, Result> results = new LinkedHashMap<>();
+
+  /** Of one copy, which may still be under way. */
+  public static final class Result {
+    private static final int IN_PROGRESS = 0;
+    private static final int DONE = 1;
+    private static final int FAILED = 2;
+
+    private volatile int state = IN_PROGRESS;
+    private final AtomicInteger segments = new AtomicInteger();
+    private final AtomicLong bytes = new AtomicLong();
+
+    public void copied(int length) {
+      bytes.addAndGet(length);
+    }
+
+    /** Whether anything has been copied. */
+    public boolean hasBegun() {
+      return bytes.get() > 0;
+    }
+
+    public void segmentDone() {
+      segments.incrementAndGet();
+    }
+
+    public void ended(boolean well) {
+      state = well ? DONE : FAILED;
+    }
+
+    /** As parameter data. */
+    public ByteBuffer encode() {
+      ByteBuffer data = ByteBuffer.allocate(12);
+      data.putInt(data.limit() - Integer.BYTES).put((byte) state).putShort((short) segments.get());
+      return data.put((byte) TRANSFERRED_KIB).putInt((int) (bytes.get() >> 10)).flip();
+    }
+  }
+
+  /**
+   * A copy begins.
+   *
+   * @throws CheckCondition if one with this identifier is under way
+   */
+  public synchronized Result begin(CopyList list) throws CheckCondition {
+    var result = new Result();
+    if (list.asked()) {
+      Result before = results.remove(list.id());
+      if (before != null && before.state == Result.IN_PROGRESS) {
+        results.put(list.id(), before);
+        throw new CheckCondition(new Sense(0x5, 0x0016));
+      }
+      if (results.size() == MOST) {
+        results.remove(results.keySet().iterator().next());
+      }
+      results.put(list.id(), result);
+    }
+    return result;
+  }
+
+  public synchronized Optional<Result> find(int id) {
+    return Optional.ofNullable(results.get(id));
+  }
+}

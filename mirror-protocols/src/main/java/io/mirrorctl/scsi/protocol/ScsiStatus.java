@@ -1,0 +1,23 @@
+package io.mirrorctl.scsi.protocol;
+
+/** How a command ended, as reported to initiators. */
+public enum ScsiStatus {
+  GOOD(0x00),
+  CHECK_CONDITION(0x02),
+  BUSY(0x08),
+  RESERVATION_CONFLICT(0x18),
+  TASK_SET_FULL(0x28),
+  TASK_ABORTED(0x40),
+  /** Its own nexus has ended it, and hears nothing more of it: no response is sent. */
+  UNANSWERED(-1);
+
+  private final int code;
+
+  ScsiStatus(int code) {
+    this.code = code;
+  }
+
+  public int code() {
+    return code;
+  }
+}

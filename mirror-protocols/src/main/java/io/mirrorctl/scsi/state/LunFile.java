@@ -1,0 +1,48 @@
+package io.mirrorctl.scsi.state;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.mirrorctl.core.block.SmallFile;
+import java.io.IOException;
+import java.nio.charset.CharacterCodingException;
+import java.nio.file.FileSystemException;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.util.Optional;
+
+/** A unit's record in a file: docs/reference/formats.md. */
+public final class LunFile implements LunStore {
+  private final Path file;
+
+  public LunFile(Path file) {
+    this.file = file;
+  }
+
+  @Override
+  public Optional<LunRecord> load() throws IOException {
+    try {
+      return Optional.of(LunRecordCodec.decode(SmallFile.readText(file)));
+    } catch (NoSuchFileException e) {
+      return Optional.empty();
+    } catch (CharacterCodingException e) {
+      throw unusable("it is no text");
+    } catch (FileSystemException e) {
+      throw e;
+    } catch (IOException e) {
+      throw unusable(e.getMessage());
+    }
+  }
+
+  private IOException unusable(String why) {
+    return new IOException(
+        "%s cannot be used, so the reservations of this LUN are unknown: %s; restore it from a backup, or"
+                .formatted(file, why)
+            + " remove it once no initiator relies on a reservation, because all reservations"
+            + " are lost and fenced initiators can write again");
+  }
+
+  @Override
+  public void save(LunRecord record) throws IOException {
+    SmallFile.replace(file, LunRecordCodec.encode(record).getBytes(UTF_8));
+  }
+}

@@ -1,0 +1,102 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Optional;
+import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+
+/** The gate of a unit that has one head at a time: it grants everything at once. */
+public final class OpenGate implements LunGate {
+  private static final System.Logger LOG = System.getLogger(OpenGate.class.getName());
+
+  private final RecordCopy copy;
+  private final LunStore store;
+
+  public OpenGate(RecordCopy copy) {
+    this.copy = copy;
+    this.store = copy.store();
+  }
+
+  @Override
+  public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
+    start(!store.canLose());
+  }
+
+  @Override
+  public void renew() throws IOException {
+    copy.changes().take();
+    try {
+      if (copy.isLost()) {
+        start(true); // somebody may have brought the record back
+      }
+    } finally {
+      copy.changes().end();
+    }
+  }
+
+  /** Goes on with the record in the store, without what ended with the last head. */
+  private void start(boolean mayBeNew) throws IOException {
+    Optional<LunRecord> found = store.load();
+    if (found.isEmpty()) {
+      if (!mayBeNew) {
+        copy.lose();
+        return;
+      }
+      store.save(copy.record());
+    }
+    copy.drain();
+    copy.serve(found.map(LunRecord::started).orElse(copy.record()));
+  }
+
+  @Override
+  public boolean isAlone() {
+    return true;
+  }
+
+  @Override
+  public boolean hasLease() {
+    return true;
+  }
+
+  @Override
+  public boolean takeTurn(long deadline) {
+    return true;
+  }
+
+  @Override
+  public boolean takeExclusive(long deadline) {
+    return true;
+  }
+
+  @Override
+  public boolean isSettled() {
+    return true;
+  }
+
+  @Override
+  public void giveBack() {}
+
+  @Override
+  public void endTurn(boolean exclusive) {}
+
+  /** The store has the old record again, so the unit goes on with that. */
+  @Override
+  public Refusal failed(IOException why) {
+    LOG.log(
+        Level.ERROR,
+        "a change to a LUN was refused because it could not be stored: {0}",
+        why.toString());
+    return new CheckCondition(Sense.INTERNAL_FAILURE);
+  }
+
+  /** Does not wait for the commands inside: no other head waits for them here. */
+  @Override
+  public void close() {
+    copy.end();
+    copy.outdate();
+  }
+}

@@ -1,0 +1,176 @@
+package io.mirrorctl.scsi.state;
+
+import static java.util.stream.Collectors.counting;
+import static java.util.stream.Collectors.groupingBy;
+
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.Reservations.Held;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * What PERSISTENT RESERVE OUT asks for, as a function of a unit's reservations.
+ *
+ * @param who the registrant that asks
+ * @param others the same initiator at our other ports, if it registers at all of them
+ * @param type code of the reservation that is meant, whether there is such a type or not
+ * @param key by which the asker is registered
+ * @param actionKey the key that is to be registered or preempted, 0 for none
+ */
+public record RegistrationRequest(
+    Action action, Registrant who, List<Registrant> others, int type, long key, long actionKey) {
+  private static final System.Logger LOG = System.getLogger(RegistrationRequest.class.getName());
+
+  private static final Sense INVALID_RELEASE = new Sense(0x5, 0x2604);
+
+  /** Where the CDB has the type. */
+  private static final int TYPE_AT = 2;
+
+  /** Where the parameter list has the action's key. */
+  private static final int ACTION_KEY_AT = 8;
+
+  /** A service action. */
+  public enum Action {
+    REGISTER(0, Cause.REGISTER),
+    RESERVE(1, Cause.RESERVE),
+    RELEASE(2, Cause.RELEASE),
+    CLEAR(3, Cause.CLEAR),
+    PREEMPT(4, Cause.PREEMPT),
+    PREEMPT_AND_ABORT(5, Cause.PREEMPT_AND_ABORT),
+    REGISTER_AND_IGNORE_EXISTING_KEY(6, Cause.REGISTER);
+
+    private final int code;
+    private final Cause cause;
+
+    Action(int code, Cause cause) {
+      this.code = code;
+      this.cause = cause;
+    }
+
+    public int code() {
+      return code;
+    }
+
+    public Cause cause() {
+      return cause;
+    }
+  }
+
+  /** What the reservations are afterwards. */
+  public Reservations apply(Reservations now) throws Refusal {
+    @Nullable Long own = now.keys().get(who);
+    boolean ignoresKey = action == Action.REGISTER_AND_IGNORE_EXISTING_KEY;
+    boolean registers = ignoresKey || action == Action.REGISTER;
+    if (own == null ? !registers || (key != 0 && !ignoresKey) : key != own && !ignoresKey) {
+      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+    }
+    return switch (action) {
+      case REGISTER, REGISTER_AND_IGNORE_EXISTING_KEY -> register(now);
+      case RESERVE -> reserve(now);
+      case RELEASE -> release(now);
+      case CLEAR -> now.next(ImmutableMap.of(), Optional.empty());
+      case PREEMPT, PREEMPT_AND_ABORT -> preempt(now);
+    };
+  }
+
+  private Reservations register(Reservations now) throws Refusal {
+    Map<Registrant, Long> keys = new LinkedHashMap<>(now.keys());
+    for (Registrant other : others) {
+      if (action == Action.REGISTER && keys.getOrDefault(other, key) != key) {
+        throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+      }
+      put(keys, other);
+    }
+    put(keys, who);
+    if (actionKey == 0 && keys.size() == now.keys().size()) {
+      return now;
+    }
+    if (keys.size() > Reservations.MOST_REGISTRATIONS) {
+      nameTheMost(keys.keySet());
+      throw new CheckCondition(RecordRoom.FOR_REGISTRATION);
+    }
+    return now.next(keys, now.held());
+  }
+
+  /** Some hosts register by a new ISID at each login, and leave the old ones. */
+  private static void nameTheMost(Set<Registrant> all) {
+    all.stream().collect(groupingBy(one -> one.initiator().name(), counting())).entrySet().stream()
+        .max(Map.Entry.comparingByValue())
+        .ifPresent(most ->
+            LOG.log(
+                Level.WARNING,
+                "a LUN takes no more registrations: it has {0}, and {1} of them are of {2}; a host that is registered can remove them with CLEAR",
+                Reservations.MOST_REGISTRATIONS,
+                most.getValue(),
+                most.getKey()));
+  }
+
+  private void put(Map<Registrant, Long> keys, Registrant one) {
+    if (actionKey == 0) {
+      keys.remove(one);
+    } else {
+      keys.put(one, actionKey);
+    }
+  }
+
+  private Reservations reserve(Reservations now) throws Refusal {
+    Held wanted = held();
+    if (now.held().isEmpty()) {
+      return now.with(Optional.of(wanted));
+    }
+    if (now.held().get().equals(wanted)) {
+      return now;
+    }
+    throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+  }
+
+  private Reservations release(Reservations now) throws CheckCondition {
+    if (!now.isHolder(who)) {
+      return now;
+    }
+    if (now.held().orElseThrow().type().code() != type) {
+      throw new CheckCondition(INVALID_RELEASE);
+    }
+    return now.with(Optional.empty());
+  }
+
+  private Reservations preempt(Reservations now) throws Refusal {
+    boolean heldByAll = now.held().isPresent() && now.held().get().type().heldByAll();
+    if (actionKey == 0 && !heldByAll) {
+      throw new CheckCondition(Sense.inParameters(ACTION_KEY_AT));
+    }
+    if (actionKey != 0 && !now.keys().containsValue(actionKey)) {
+      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+    }
+    boolean takes =
+        heldByAll
+            ? actionKey == 0
+            : now.held().flatMap(Held::holder).map(now.keys()::get).stream()
+                .anyMatch(holders -> holders == actionKey);
+    Map<Registrant, Long> keys = new LinkedHashMap<>(now.keys());
+    keys.entrySet()
+        .removeIf(one ->
+            (actionKey == 0 || one.getValue() == actionKey)
+                && !(takes && one.getKey().equals(who)));
+    return now.next(keys, takes ? Optional.of(held()) : now.held());
+  }
+
+  /** What the asker wants to hold. */
+  private Held held() throws CheckCondition {
+    ReservationType wanted = ReservationType.of(type);
+    if (wanted == null) {
+      throw new CheckCondition(Sense.inCdb(TYPE_AT, 3));
+    }
+    return new Held(wanted, wanted.heldByAll() ? Optional.empty() : Optional.of(who));
+  }
+}

@@ -1,0 +1,68 @@
+package io.mirrorctl.scsi.state;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import com.google.common.collect.ImmutableMap;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * The persistent reservation of a unit and its registrants.
+ *
+ * @param generation how often registrations have changed, 32 bits
+ * @param keys of the registrants, in the order in which they came; none is 0
+ * @param held empty if nobody has reserved the unit
+ */
+public record Reservations(
+    int generation, ImmutableMap<Registrant, Long> keys, Optional<Held> held) {
+  public static final int MOST_REGISTRATIONS = 256;
+
+  public static final Reservations NONE = new Reservations(0, ImmutableMap.of(), Optional.empty());
+
+  /**
+   * A reservation.
+   *
+   * @param holder the registrant that made it; none if all registrants hold it
+   */
+  public record Held(ReservationType type, Optional<Registrant> holder) {
+    public Held {
+      checkArgument(holder.isEmpty() == type.heldByAll(), "%s held by %s", type, holder);
+    }
+  }
+
+  public Reservations {
+    checkArgument(keys.size() <= MOST_REGISTRATIONS, "%s registrations", keys.size());
+    checkArgument(!keys.containsValue(0L), "a registration without a key");
+    held.ifPresent(one ->
+        checkArgument(
+            one.holder.map(keys::containsKey).orElse(!keys.isEmpty()),
+            "a reservation whose holder is not registered"));
+  }
+
+  public boolean isRegistered(Registrant one) {
+    return keys.containsKey(one);
+  }
+
+  public boolean isHolder(Registrant one) {
+    return held.isPresent()
+        && held.get().holder.map(one::equals).orElseGet(() -> isRegistered(one));
+  }
+
+  /** With another reservation, which changes no registration. */
+  public Reservations with(Optional<Held> reservation) {
+    return new Reservations(generation, keys, reservation);
+  }
+
+  /**
+   * After a change of registrations.
+   *
+   * @param reservation ends here if nobody is left to hold it
+   */
+  public Reservations next(Map<Registrant, Long> registered, Optional<Held> reservation) {
+    return new Reservations(
+        generation + 1,
+        ImmutableMap.copyOf(registered),
+        reservation.filter(
+            one -> one.holder.map(registered::containsKey).orElse(!registered.isEmpty())));
+  }
+}

@@ -1,0 +1,158 @@
+package io.mirrorctl.scsi.state;
+
+import static io.mirrorctl.scsi.state.LunRecords.ALICE;
+import static io.mirrorctl.scsi.state.LunRecords.BOB;
+import static io.mirrorctl.scsi.state.LunRecords.by;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BooleanSupplier;
+import org.junit.jupiter.api.Test;
+
+/** What {@link LunState} promises, of one head or of two. */
+public abstract class LunStateContract {
+  private static final Reservations REGISTERED =
+      new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());
+
+  /** The state at the head where records are changed. */
+  protected abstract LunState here() throws Exception;
+
+  /** At the head where commands are; may be the same. */
+  protected abstract LunState there() throws Exception;
+
+  /** Begins something on a thread of the head of that state. */
+  protected abstract <T> CompletableFuture<T> begin(LunState at, Callable<T> work);
+
+  /** Whether the condition comes to hold before any patience ends. */
+  protected abstract boolean until(BooleanSupplier condition);
+
+  private <T> T done(LunState at, Callable<T> work) throws Exception {
+    CompletableFuture<T> result = begin(at, work);
+    assertThat(until(result::isDone)).as("answered").isTrue();
+    return result.get();
+  }
+
+  private CompletableFuture<LunRecord> register(LunState here) {
+    return begin(
+        here, () -> here.change(by(Cause.REGISTER, ALICE), record -> record.with(REGISTERED)));
+  }
+
+  private static boolean isClosed(LunState state) {
+    if (state.tryEnter() == null) {
+      return true;
+    }
+    state.leave();
+    return false;
+  }
+
+  @Test
+  void aChangeWaitsForWhomTheOldRecordLetInAndKeepsOthersOut() throws Exception {
+    LunState here = here();
+    LunState there = there();
+    LunRecord old = done(there, there::enter);
+    CompletableFuture<LunRecord> change = register(here);
+    assertThat(until(() -> isClosed(there))).isTrue();
+    CompletableFuture<LunRecord> late = begin(there, there::enter);
+    assertThat(change).isNotDone();
+    assertThat(there.record()).isEqualTo(old);
+
+    there.leave();
+    assertThat(until(late::isDone)).isTrue();
+    assertThat(until(change::isDone)).isTrue();
+    assertThat(change.get().reservations()).isEqualTo(REGISTERED);
+    assertThat(late.get()).isEqualTo(change.get());
+    there.leave();
+  }
+
+  @Test
+  void listenersHearOfEachVersionBeforeACommandIsJudgedByIt() throws Exception {
+    LunState here = here();
+    LunState there = there();
+    long first = there.record().version();
+    List<String> heard = new CopyOnWriteArrayList<>();
+    there.listen((old, now) ->
+        heard.add(
+            "%d to %d, closed: %s"
+                .formatted(old.version() - first, now.version() - first, isClosed(there))));
+    for (int change = 0; change < 3; change++) {
+      boolean descriptors = change % 2 == 0;
+      var modes = new ModeSettings(descriptors, false);
+      LunRecord changed =
+          done(
+              here, () -> here.change(by(Cause.MODES, ALICE), record -> record.with(modes, modes)));
+      assertThat(done(there, there::enter)).isEqualTo(changed);
+      there.leave();
+    }
+    assertThat(heard)
+        .containsExactly("0 to 1, closed: true", "1 to 2, closed: true", "2 to 3, closed: true");
+  }
+
+  @Test
+  void aTransitionThatChangesNothingWaitsForNobodyUnlessItIsAReset() throws Exception {
+    LunState here = here();
+    LunState there = there();
+    LunRecord now = done(there, there::enter);
+    assertThat(done(here, () -> here.change(by(Cause.RESERVE, ALICE), record -> record)))
+        .isEqualTo(now);
+    assertThat(isClosed(there)).isFalse();
+    there.leave();
+    assertThat(done(here, () -> here.change(by(Cause.RESET, ALICE), record -> record)).version())
+        .isEqualTo(now.version() + 1);
+  }
+
+  /** Of an initiator that gives its connection up while its command waits. */
+  @Test
+  void aChangeIsJudgedAgainWhenNothingElseRuns() throws Exception {
+    LunState here = here();
+    LunState there = there();
+    LunRecord old = done(there, there::enter);
+    var connected = new AtomicBoolean(true);
+    CompletableFuture<LunRecord> change =
+        begin(
+            here,
+            () ->
+                here.change(
+                    by(Cause.CLEAR, ALICE),
+                    record -> {
+                      if (!connected.get()) {
+                        throw new Refusal(ScsiStatus.UNANSWERED);
+                      }
+                      return record.with(REGISTERED);
+                    }));
+    assertThat(until(() -> isClosed(there))).isTrue();
+    connected.set(false);
+    there.leave();
+    assertThat(until(change::isDone)).isTrue();
+    assertThatThrownBy(change::get).hasCauseInstanceOf(Refusal.class);
+    assertThat(done(there, there::enter)).isEqualTo(old);
+    there.leave();
+  }
+
+  @Test
+  void theEndOfASessionFreesWhatItHeldAlone() throws Exception {
+    LunState here = here();
+    LunState there = there();
+    var holds = new SessionHolds(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
+    LunRecord held =
+        done(here, () -> here.change(by(Cause.HOLD, ALICE), record -> record.with(holds)));
+    assertThat(held.holds()).isEqualTo(holds);
+    assertThat(done(there, there::enter)).isEqualTo(held);
+    there.leave();
+
+    var _ = here.ended(ALICE);
+    assertThat(until(() -> there.record().holds().reserved().isEmpty())).isTrue();
+    assertThat(there.record().holds())
+        .isEqualTo(new SessionHolds(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+  }
+}
