@@ -30,7 +30,11 @@ prepare_image() {
   if [[ -n ${BASE_IMAGE:-} ]]; then
     cp -a "$BASE_IMAGE" "$work/image"
   else
-    mmdebstrap --quiet --variant=minbase --include=systemd,systemd-sysv,dbus,e2fsprogs,procps bookworm "$work/image"
+    local attempts=0
+    until mmdebstrap --quiet --variant=minbase --include=systemd,systemd-sysv,dbus,e2fsprogs,procps bookworm "$work/image"; do
+      ((++attempts < 3)) || fail "cannot download Debian; see the messages above"
+      rm -rf --one-file-system "$work/image"
+    done
   fi
   cp "$1" "$work/image/root/mirrorctl.deb"
   chroot "$work/image" dpkg -i /root/mirrorctl.deb >/dev/null
