@@ -10,6 +10,9 @@ import java.util.List;
 
 /** Encodes text for systemd, so that no character in it has a special meaning. */
 public final class UnitText {
+  /** The limit of 255 characters also applies to the temporary file, which ends in ".new". */
+  private static final int MAX_UNIT_NAME = 251;
+
   private UnitText() {}
 
   /** Returns a line of an environment file, for a variable that a unit uses as one argument. */
@@ -58,6 +61,11 @@ public final class UnitText {
               ? "-"
               : plain ? Character.toString(octet) : "\\x" + HexFormat.of().toHexDigits(octet));
     }
-    return name + ".mount";
+    String unit = name + ".mount";
+    checkArgument(
+        unit.length() <= MAX_UNIT_NAME,
+        "%s is too long for the name of a systemd unit; choose a shorter path",
+        directory);
+    return unit;
   }
 }

@@ -90,6 +90,14 @@ record ClusterDefinition(
     return hosts.stream().filter(host -> host.name().equals(hostName)).findFirst();
   }
 
+  /** Returns whether another definition of this cluster is older, or has the same settings. */
+  boolean supersedes(ClusterDefinition other) {
+    return name.equals(other.name)
+        && tls == other.tls
+        && zookeeper.equals(other.zookeeper)
+        && (revision > other.revision || Set.copyOf(hosts).equals(Set.copyOf(other.hosts)));
+  }
+
   /** Returns the host list in the syntax of {@code --hosts}. */
   String hostList() {
     return hosts.stream().map(host -> host.name() + "=" + host.address()).collect(joining(","));

@@ -144,10 +144,23 @@ final class Installer {
     if (cluster.isEmpty()) {
       return false;
     }
-    if (!ClusterDefinition.read(host.path(file)).authority().equals(cluster.get().authority())) {
+    ClusterDefinition copy = ClusterDefinition.read(host.path(file));
+    if (!copy.authority().equals(cluster.get().authority())) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "%s belongs to another cluster; join it with --join, or move the file away"
+              .formatted(file));
+    }
+    if (copy.revision() > cluster.get().revision()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%1$s has a newer host list than this host; to apply it, add --join %1$s"
+              .formatted(file));
+    }
+    if (!cluster.get().supersedes(copy)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was edited, but no service reads it; move it away, and change the hosts with --hosts"
               .formatted(file));
     }
     return true;
@@ -243,7 +256,7 @@ final class Installer {
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.FAILED,
-          "%1$s has not started: %2$s; find the reason with journalctl -u %1$s, and then repeat this command"
+          "%1$s has not started: %2$s; find the reason with journalctl -u %1$s, and then run mirrorctl setup to continue"
               .formatted(unit, e.getMessage()),
           e);
     }

@@ -16,7 +16,7 @@ import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /** Refuses to remove services on which an array or a mount depends. */
-record RemovalGuard(HostSystem host, NodeClient node) {
+record RemovalGuard(HostSystem host, Network network, NodeClient node) {
   void checkNoAttachments() throws IOException {
     Optional<String> attached =
         first("/run/mirrorctl/attach", path -> Files.exists(path.resolve("state")));
@@ -43,11 +43,18 @@ record RemovalGuard(HostSystem host, NodeClient node) {
     }
   }
 
-  /** Checks that none of these disks is a working member of an array that the local node runs. */
-  void checkUnused(List<String> urls) throws IOException, InterruptedException {
-    if (urls.isEmpty() || !host.succeeds("systemctl", "is-active", ConfigurationFiles.NODE_UNIT)) {
-      return; // A node that still waits for ZooKeeper would never reply.
+  /** Checks that no array of the cluster has one of these disks as a working member. */
+  void checkUnused(HostSettings settings, List<HostSettings.Export> disks)
+      throws IOException, InterruptedException {
+    if (disks.isEmpty()) {
+      return;
     }
+    // A node that still waits for ZooKeeper would never reply.
+    if (!host.succeeds("systemctl", "is-active", ConfigurationFiles.NODE_UNIT)) {
+      checkUnreachable(settings, disks);
+      return;
+    }
+    List<String> urls = disks.stream().map(settings::url).toList();
     for (ArraySummary array : node.status()) {
       for (ArrayDetail.Member member : members(array.name())) {
         if (urls.contains(member.path()) && !member.state().equals("faulty")) {
@@ -55,6 +62,24 @@ record RemovalGuard(HostSystem host, NodeClient node) {
               ExitCode.PROTECTED,
               "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"
                   .formatted(array.name(), member.path()));
+        }
+      }
+    }
+  }
+
+  /** Without the local node, a disk is known to be unused only if no other node can use it. */
+  private void checkUnreachable(HostSettings settings, List<HostSettings.Export> disks)
+      throws CommandException {
+    ClusterHost self = settings.self();
+    for (HostSettings.Export disk : disks) {
+      for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
+        if (!other.equals(self)
+            && network.responds(self.address(), disk.port())
+            && network.responds(other.address(), ClusterHost.NODE_PORT)) {
+          throw new CommandException(
+              ExitCode.PROTECTED,
+              "%1$s may be using %2$s:%3$s, which cannot be checked while the node of this host is not running; run systemctl start %4$s or, if no array needs the disk, systemctl stop mirrorctl-disk@%3$s"
+                  .formatted(other.name(), self.name(), disk.name(), ConfigurationFiles.NODE_UNIT));
         }
       }
     }

@@ -123,20 +123,25 @@ public final class SetupCommand extends Subcommand {
             .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
         "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk");
     if (previous.isPresent()) {
-      var guard = new RemovalGuard(host, node());
+      var guard = new RemovalGuard(host, network, node());
       guard.checkNoAttachments();
-      guard.checkUnused(urlsExcept(previous.get(), List.of()));
+      guard.checkUnused(previous.get(), previous.get().disks());
       installer.uninstall();
     }
     return List.of(
-        "The services are removed. The disks and the data in /var/lib/mirrorctl/ are unchanged.");
+        host.runsSystemd()
+            ? "The services are removed."
+            : "systemd is not running. Stop the services, and remove them from your init system.",
+        "The disks and the data in /var/lib/mirrorctl/ are unchanged.");
   }
 
   private List<String> install(Optional<HostSettings> previous, Installer installer)
       throws IOException, InterruptedException {
     HostSettings settings = new SetupPlanner(options, previous, network).plan(HostName.ours());
     if (previous.isPresent()) {
-      new RemovalGuard(host, node()).checkUnused(urlsExcept(previous.get(), settings.disks()));
+      List<HostSettings.Export> removed = new ArrayList<>(previous.get().disks());
+      removed.removeAll(settings.disks());
+      new RemovalGuard(host, network, node()).checkUnused(previous.get(), removed);
     } else if (isNodeRunning()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -153,13 +158,6 @@ public final class SetupCommand extends Subcommand {
     } catch (IOException e) {
       return false;
     }
-  }
-
-  private static List<String> urlsExcept(HostSettings settings, List<HostSettings.Export> kept) {
-    return settings.disks().stream()
-        .filter(disk -> !kept.contains(disk))
-        .map(settings::url)
-        .toList();
   }
 
   private boolean hasMajority(HostSettings settings) {

@@ -61,5 +61,7 @@ class BootMountTest {
     assertThat(system.files().values()).containsExactly("[Mount]\n");
     assertThatThrownBy(() -> boot.plan(List.of(), data, "ro\nWhat=/dev/sda"))
         .hasMessageContaining("control character");
+    assertThatThrownBy(() -> boot.plan(List.of(), Optional.of(Path.of("/a" + "-".repeat(70))), ""))
+        .hasMessageContaining("too long");
   }
 }

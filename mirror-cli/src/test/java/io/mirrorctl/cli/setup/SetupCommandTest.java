@@ -234,9 +234,9 @@ class SetupCommandTest {
     listening.clear();
 
     h1.system.broken.add("mirrorctl-zookeeper.service");
-    assertThat(h1.setup(1, "--hosts h1,h3,h4")).contains("repeat this command");
+    assertThat(h1.setup(1, "--hosts h1,h3,h4")).contains("run mirrorctl setup to continue");
     h1.system.broken.clear();
-    h1.setup(0, "--hosts h1,h3,h4");
+    h1.setup(0, "");
     assertThat(h1.system.commands)
         .containsExactly(
             "restart mirrorctl-zookeeper.service", "restart --no-block mirrorctl@node.service");
@@ -259,5 +259,34 @@ class SetupCommandTest {
     assertThat(h1.system.commands).isEmpty();
     assertThat(h1.path(ZOO)).doesNotExist();
     assertThat(h1.path(NODE)).content().contains("192.0.2.9:2181", "zookeeper-user");
+  }
+
+  @Test
+  void aNewerOrEditedClusterFileIsNotOverwritten() throws IOException {
+    Machine h1 = firstHost("");
+    String original = Files.readString(h1.path(CLUSTER));
+    Files.writeString(h1.path(CLUSTER), original.replace("192.0.2.3", "192.0.2.9"));
+    assertThat(h1.unchanged(4, "")).contains("was edited");
+
+    var h2 = new Machine(2);
+    h2.setup(
+        0, "--hosts h1,h2,h3,h4 --join " + Files.writeString(directory.resolve("copy"), original));
+    Files.writeString(h1.path(CLUSTER), Files.readString(h2.path(CLUSTER)));
+    assertThat(h1.unchanged(4, "")).contains("--join " + CLUSTER);
+    h1.setup(0, "--join " + h1.path(CLUSTER));
+    assertThat(h1.path(NODE)).content().contains("192.0.2.4");
+  }
+
+  @Test
+  void aDiskThatOtherNodesMayUseIsKeptWhileTheLocalNodeIsStopped() throws IOException {
+    Machine h1 = firstHost("--disk " + disk("sdb"));
+    h1.system.active.remove("mirrorctl@node.service");
+    listening.addAll(List.of("192.0.2.1:10810", "192.0.2.2:10809"));
+    assertThat(h1.unchanged(4, "--remove")).contains("h2 may be using h1:sdb");
+    assertThat(h1.unchanged(4, "--remove-disk sdb")).contains("systemctl stop mirrorctl-disk@sdb");
+
+    listening.remove("192.0.2.1:10810");
+    h1.setup(0, "--remove");
+    assertThat(h1.system.files()).isEmpty();
   }
 }
