@@ -1,45 +1,54 @@
 package io.mirrorctl.attach;
 
 import com.google.common.base.Ascii;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
-import java.util.stream.Stream;
 
 /**
- * The problems of this host's attachments. They run in processes of their own, so a node does not
- * know their state.
+ * The problems of this host's attachments. They run in processes of their own, so the node reads
+ * their state files.
  */
 public final class AttachmentProblems {
   private AttachmentProblems() {}
 
-  /** Adds the problems of the attachments of these arrays to a node's list. */
-  public static Health addTo(Health health, List<ArraySummary> arrays) {
-    try {
-      Stream<Problem> attached =
-          AttachmentStatus.ofThisHost().stream()
-              .filter(one -> arrays.stream().anyMatch(array -> array.name().equals(one.array())))
-              .flatMap(one -> problem(one, health.node()).stream());
-      return new Health(
-          health.node(),
-          Stream.concat(health.problems().stream(), attached).toList(),
-          health.stale());
-    } catch (IOException e) {
-      return new Health(
-          health.node(),
-          health.problems(),
-          Stream.concat(
-                  health.stale().stream(),
-                  Stream.of("The attachments of this host cannot be listed: " + e.getMessage()))
-              .toList());
-    }
+  /** Makes a node report the problems of this host's attachments. */
+  public static void reportThrough(Node node) {
+    node.watchAttachments(() ->
+        find(
+            AttachmentStatus.ofThisHost(),
+            node.name(),
+            node.socket(),
+            () -> node.ask(new NodeRequest.Status()).stream().map(ArraySummary::name).toList()));
   }
 
-  static Optional<Problem> problem(AttachmentStatus attachment, String node) {
+  /**
+   * The host's main node reports all attachments, because an attachment also waits if no node runs
+   * its array. Any other node reports only the attachments of its own arrays.
+   */
+  static List<Problem> find(
+      List<AttachmentStatus> attachments,
+      String node,
+      Optional<Path> socket,
+      Await.Task<List<String>> arrays)
+      throws IOException {
+    List<Problem> all = attachments.stream().flatMap(one -> problem(one, node).stream()).toList();
+    if (all.isEmpty() || socket.equals(Optional.of(ControlSocket.OF_SERVICE))) {
+      return all;
+    }
+    List<String> own = arrays.run();
+    return all.stream().filter(problem -> own.contains(problem.array())).toList();
+  }
+
+  private static Optional<Problem> problem(AttachmentStatus attachment, String node) {
     String fault =
         switch (attachment.state()) {
           case SERVING, DETACHING -> "";
@@ -65,9 +74,10 @@ public final class AttachmentProblems {
             attachment.array(),
             List.of(node),
             attachment.since(),
-            "The attachment of %s on this host %s%s."
+            "The attachment of %s on the host of node %s %s%s."
                 .formatted(
                     attachment.array(),
+                    node,
                     fault,
                     attachment.detail().isEmpty() ? "" : ": " + attachment.detail()),
             Ascii.toUpperCase(remedy.substring(0, 1)) + remedy.substring(1) + ".",

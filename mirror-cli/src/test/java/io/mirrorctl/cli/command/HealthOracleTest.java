@@ -4,7 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.Logger;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.AppenderBase;
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -19,14 +24,17 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayDeque;
+import java.util.Arrays;
 import java.util.Deque;
 import java.util.List;
 import java.util.Optional;
@@ -39,6 +47,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.slf4j.LoggerFactory;
 
 /**
  * The client is the oracle: if it has received an error or has waited 10 seconds, health is
@@ -135,6 +144,27 @@ class HealthOracleTest {
   }
 
   @Test
+  void aDiskThatIsNotReAddedAutomaticallyIsStillNamedAfterARestart() throws Exception {
+    List<UnreliableDisk> disks = disks(BitmapKind.INTERNAL);
+    HealthRig node =
+        start(NodeConfig.of("n1").withScan(ScanConfig.NONE.withLast(directory.resolve("n1.json"))));
+    node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    disks.get(1).failRequests();
+    assertThat(write(node)).isTrue();
+    await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() ->
+            assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, disks.get(1)).advice())
+                .contains("not re-added automatically"));
+
+    node.succeed("stop", "m");
+    node.succeed("assemble", "m", disks.get(0), "--run");
+    node.applyRemedy(
+        ProblemCode.ARRAY_DEGRADED, disks.get(1) + " is missing (it reported I/O errors)");
+    node.awaitHealthy();
+  }
+
+  @Test
   void bothDisksAreWiped() throws Exception {
     List<Path> disks = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
     HealthRig node = start(NodeConfig.of("n1"));
@@ -155,17 +185,22 @@ class HealthOracleTest {
   void allDisksAndZooKeeperHang() throws Exception {
     List<UnreliableDisk> disks = disks(BitmapKind.CLUSTERED);
     TcpProxy link = own(new TcpProxy(zookeeper()));
-    HealthRig node = start(NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString())));
+    HealthRig node =
+        start(
+            NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString())).withTargets(portal()));
     node.succeed("assemble", "m", disks.get(0), disks.get(1));
+    node.succeed("target", "create", TARGET, "--mode", "active-active");
     disks.forEach(this::hang);
     link.hold();
     var _ = stalledWrite(node);
     assertCritical(node, "ZooKeeper");
+    assertStatusIsPrompt(node);
     assertThat(node.run("status").out())
         .contains("may be outdated")
         .doesNotContain("mirrorctl fail");
     assertThat(node.run("why").out()).doesNotContain("mirrorctl fail");
     await().atMost(GiveUp.AFTER).until(() -> node.run("status").out().startsWith("m : halted"));
+    assertStatusIsPrompt(node);
 
     disks.forEach(UnreliableDisk::recover);
     link.restore();
@@ -173,13 +208,27 @@ class HealthOracleTest {
     assertThat(write(node)).isTrue();
   }
 
+  /** The median tolerates a pause of the machine, but not a status that waits for a timeout. */
+  private static void assertStatusIsPrompt(HealthRig node) {
+    long[] millis = new long[5];
+    for (int i = 0; i < millis.length; i++) {
+      long start = Env.system().millis();
+      node.succeed("status");
+      millis[i] = Env.system().millis() - start;
+    }
+    Arrays.sort(millis);
+    assertThat(millis[millis.length / 2]).isLessThan(2_000);
+  }
+
+  private static TargetConfig portal() {
+    return new TargetConfig(List.of(new Endpoint.Tcp("127.0.0.1", 0)), Optional.empty(), List.of());
+  }
+
   private HealthRig head(String zookeeper, String name, List<Path> disks) throws Exception {
     HealthRig node =
         start(
             NodeConfig.of(ClusterConfig.of("c", name, zookeeper).withFence("false"))
-                .withTargets(
-                    new TargetConfig(
-                        List.of(new Endpoint.Tcp("127.0.0.1", 0)), Optional.empty(), List.of())));
+                .withTargets(portal()));
     node.succeed("assemble", "m", disks.get(0), disks.get(1));
     return node;
   }
@@ -227,6 +276,46 @@ class HealthOracleTest {
     start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper))).node().kill();
     one.applyRemedy(ProblemCode.NODE_DOWN, "n2");
     one.awaitHealthy();
+  }
+
+  @Test
+  void theLogDescribesAnIncidentAsTheManualShows() throws Exception {
+    String zookeeper = zookeeper();
+    List<String> lines = new CopyOnWriteArrayList<>();
+    var appender =
+        new AppenderBase<ILoggingEvent>() {
+          @Override
+          protected void append(ILoggingEvent event) {
+            String line = "%-5s %s".formatted(event.getLevel(), event.getFormattedMessage());
+            lines.add(
+                line.replaceFirst("after \\d+ s", "after 55 s")
+                    .replaceFirst("(?<=is down\\. ).*", "..."));
+          }
+        };
+    appender.start();
+    var logger = (Logger) LoggerFactory.getLogger(EventFeed.INCIDENT_LOG);
+    Level before = logger.getLevel();
+    logger.setLevel(Level.INFO);
+    logger.addAppender(appender);
+    resources.push(() -> {
+      logger.detachAppender(appender);
+      logger.setLevel(before);
+    });
+    List<String> shown =
+        Manual.block("monitoring.md", "problem started")
+            .lines()
+            .map(line -> line.split(" ", 3)[2])
+            .toList();
+
+    start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
+    NodeConfig second = NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper));
+    start(second).node().kill();
+    await().atMost(GiveUp.AFTER).untilAsserted(() -> assertThat(lines).contains(shown.getFirst()));
+    lines.clear();
+    start(second);
+    await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() -> assertThat(lines).containsAll(shown.subList(1, shown.size())));
   }
 
   @Test

@@ -1,20 +1,30 @@
 package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.process.DiskServer;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -126,5 +136,103 @@ class HealthRemediesTest {
     assertThat(node.run("status", "--test").code()).isOne();
     node.applyRemedy(ProblemCode.DATA_DAMAGED, "8 sectors");
     node.succeed("status", "--test");
+  }
+
+  private DiskServer serve(Path file) throws IOException {
+    var nbd = NbdServerConfig.on(new Endpoint.Unix(directory.resolve("served.sock")));
+    return DiskServer.start(
+        new DiskServer.Config(
+            file, "d", directory.resolve("fences"), false, false, nbd, Optional.empty()),
+        Env.system());
+  }
+
+  private String servedUrl() {
+    return "nbd+unix:///d?socket=" + directory.resolve("served.sock");
+  }
+
+  @Tag("slow")
+  @Test
+  void thePlannedStopOfASpareRaisesNoAlarm() throws Exception {
+    Path file = node.emptyDisk();
+    try (DiskServer server = serve(file)) {
+      node.succeed("add", "m", servedUrl());
+      server.announceShutdown(Duration.ZERO);
+      Env.system().sleep(Duration.ofSeconds(3)); // The node may only just have begun to poll.
+    }
+    node.awaitProblem(ProblemCode.SPARE_UNAVAILABLE, "served.sock");
+    assertThat(node.health().status()).isEqualTo("ok");
+    try (var _ = serve(file)) {
+      node.awaitHealthy();
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void aMemberThatDoesNotReturnFromAPlannedStopIsReplaced() throws Exception {
+    node.succeed("stop", "m");
+    try (DiskServer server = serve(disks.get(1))) {
+      node.succeed("assemble", "m", disks.get(0), servedUrl());
+      server.announceShutdown(Duration.ZERO);
+      node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "shutdown");
+    }
+    await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() ->
+            assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "shutdown").advice())
+                .contains("re-added automatically when it responds again"));
+    assertThat(node.health().status()).isEqualTo("ok");
+    node.applyRemedy(ProblemCode.ARRAY_DEGRADED, "served.sock");
+    node.applyRemedy(ProblemCode.DISK_FAILED, "served.sock");
+    node.awaitHealthy();
+  }
+
+  @Test
+  void theProblemOfAnAttachmentReachesEveryViewAndTheMonitor() throws Exception {
+    List<NodeEvent> events = new CopyOnWriteArrayList<>();
+    var stalled =
+        new Problem(
+            "attachment-stalled",
+            Severity.CRITICAL,
+            "m",
+            "m",
+            List.of(),
+            Instant.EPOCH,
+            "It is waiting.",
+            "Start a node.",
+            Optional.empty());
+    try (var _ = rig.node().listen(events::add)) {
+      rig.node().watchAttachments(() -> List.of(stalled));
+      node.awaitProblem(ProblemCode.ATTACHMENT_STALLED, "It is waiting.");
+      assertThat(node.run("status", "--test").code()).isOne();
+      await()
+          .atMost(GiveUp.AFTER)
+          .until(() -> events.stream().anyMatch(EventKind.PROBLEM_CRITICAL::matches));
+    }
+    rig.node().watchAttachments(List::of);
+    node.awaitHealthy();
+  }
+
+  @Tag("slow")
+  @Test
+  void statusPrintsWhatTheManualShows() throws Exception {
+    node.succeed("stop", "m");
+    try (var _ = serve(disks.get(1))) {
+      node.succeed("assemble", "vol", disks.get(0), servedUrl());
+    }
+    rig.node().device("vol").write(0, ByteBuffer.allocate(4096));
+    String shown =
+        Manual.block("monitoring.md", "[array-degraded] since")
+            .replace("nbd://10.0.0.2:10810/", servedUrl());
+    await()
+        .atMost(GiveUp.AFTER)
+        .untilAsserted(() ->
+            assertThat(withoutDetails(node.run("status").out())).startsWith(withoutDetails(shown)));
+  }
+
+  /** Masks the size, the time, and the error message of the operating system. */
+  private static String withoutDetails(String status) {
+    return status
+        .replaceAll("\\S+ MiB \\[2|since .*|faulty \\(.*", "_")
+        .replaceAll("(?m)]  .*", "]");
   }
 }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.core.Checkout;
+import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -36,7 +37,7 @@ class MonitoringPageTest {
     }
   }
 
-  /** All sources, each text in one piece however many lines it takes. */
+  /** All sources and problem codes, each text in one piece however many lines it takes. */
   private static String program() throws IOException {
     var text = new StringBuilder();
     for (Path sources : Checkout.inEachModule("src/main/java")) {
@@ -46,6 +47,7 @@ class MonitoringPageTest {
         }
       }
     }
+    Stream.of(ProblemCode.values()).forEach(code -> text.append(code).append('\n'));
     return Pattern.compile("\"\\s*\\+\\s*\"").matcher(text).replaceAll("");
   }
 }

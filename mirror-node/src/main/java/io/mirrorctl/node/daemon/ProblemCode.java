@@ -116,7 +116,7 @@ public enum ProblemCode {
       Severity.CRITICAL,
       Scope.NODE,
       null,
-      "An attached device of this host is not being served. Only `status` and `why` report this, when root runs them on that host.",
+      "An attached device is not being served. A node that runs as root on the same host reports this.",
       "Make sure that a node serves the array and is reachable from this host."),
   ARRAY_DEGRADED(
       Severity.WARNING,
@@ -170,7 +170,7 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "One of several ZooKeeper servers does not accept connections.",
+      "One of several ZooKeeper servers is down, hangs or is not part of the majority.",
       "Start the server. Shared arrays stop if no majority of the servers is left."),
   ISCSI_PATH_DOWN(
       Severity.WARNING,

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestOption;
@@ -69,9 +68,7 @@ public final class StatusCommand extends NodeSubcommand {
       arrays = node.status();
     }
     Map<String, List<String>> risks = askIfKnown(new NodeRequest.Risks()).orElse(Map.of());
-    Optional<Health> health =
-        askIfKnown(new NodeRequest.Problems())
-            .map(known -> AttachmentProblems.addTo(known, arrays));
+    Optional<Health> health = askIfKnown(new NodeRequest.Problems());
     Report.Builder report =
         Report.builder()
             .addAll(

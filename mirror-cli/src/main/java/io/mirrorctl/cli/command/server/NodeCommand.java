@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.server;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.command.base.TimeOption;
@@ -188,6 +189,7 @@ public final class NodeCommand extends DiskSubcommand {
     var life = new NodeLife(console);
     Serving.onEnd(life::end);
     Node node = life.start(config);
+    AttachmentProblems.reportThrough(node);
     Serving.serve(node.readyLine(), console);
     return ExitCode.DONE;
   }

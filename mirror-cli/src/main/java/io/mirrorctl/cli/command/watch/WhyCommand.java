@@ -1,13 +1,11 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitingNotes;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Waiter;
@@ -34,9 +32,7 @@ public final class WhyCommand extends NodeSubcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     List<Waiter> waiters = node().ask(new NodeRequest.Why(name.map(this::array)));
     Report.Builder report = Report.builder().addAll(report(console, waiters));
-    List<ArraySummary> arrays = node().status();
     askIfKnown(new NodeRequest.Problems())
-        .map(known -> AttachmentProblems.addTo(known, arrays))
         .map(this::relevant)
         .ifPresent(health -> report.addAll(HealthReport.of(health, console)));
     console.print(report.build());

@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.CommandRig;
+import io.mirrorctl.cli.command.Http;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
@@ -12,6 +13,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
@@ -98,6 +100,22 @@ class RememberedArraysTest {
           .contains("later release");
     }
     assertThat(later).hasContent("{\"version\":2}");
+  }
+
+  @Test
+  void aNodeIsNotReadyWhileARememberedArrayCannotStart() throws Exception {
+    Path disk = disk("a");
+    NodeConfig config = NodeConfig.of("n1").withHttp(HttpAddress.parse(":0"));
+    try (Node node = start(config)) {
+      run(0, node, "create", "vol", disk, "--start");
+      assertThat(Http.get(node.httpAddress().orElseThrow(), "/ready").body()).isEqualTo("ready\n");
+    }
+    Files.delete(disk);
+    try (Node node = start(config)) {
+      assertThat(Http.get(node.httpAddress().orElseThrow(), "/ready").body())
+          .contains("array vol is not in use");
+      assertThat(run(1, node, "status", "--test").out()).contains("array-waiting");
+    }
   }
 
   @Test

@@ -132,7 +132,7 @@ class EventCommandsTest {
             line -> assertThat(line).contains("/disk1"),
             line -> assertThat(line).contains("/disk2"),
             line -> assertThat(line).contains("/disk3"),
-            line -> assertThat(line).startsWith("events-lost").contains("3 events are missing"));
+            line -> assertThat(line).startsWith("events-lost").contains("3 events were dropped"));
   }
 
   @Test

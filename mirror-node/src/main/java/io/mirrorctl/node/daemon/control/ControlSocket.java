@@ -36,8 +36,8 @@ import jdk.net.ExtendedSocketOptions;
 public final class ControlSocket implements Closeable {
   private static final int BACKLOG = 64;
 
-  /** Where the service that the packages bring has it. */
-  private static final Path OF_SERVICE = Path.of("/run/mirrorctl/node.sock");
+  /** The socket of the node that systemd runs. */
+  public static final Path OF_SERVICE = Path.of("/run/mirrorctl/node.sock");
 
   /** What the kernel takes as the path of a Unix socket. */
   private static final int LONGEST_PATH = 107;

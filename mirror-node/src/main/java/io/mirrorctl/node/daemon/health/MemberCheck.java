@@ -144,6 +144,11 @@ final class MemberCheck {
               name,
               disk,
               "Spare %s of %s %s".formatted(disk, name, fault))
+          .planned(
+              openDisks
+                  .apply(disk)
+                  .filter(open -> open.hasAnnouncedShutdown(NodeHealth.PLANNED_WORK_LIMIT))
+                  .isPresent())
           .advice("Restore the spare or its server. If it will not return, run:")
           .command("mirrorctl remove %s %s", name, disk);
     }

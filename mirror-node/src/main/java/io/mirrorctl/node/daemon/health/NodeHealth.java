@@ -18,6 +18,7 @@ import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.targets.KnownTargets;
+import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -57,6 +58,8 @@ public final class NodeHealth implements AutoCloseable {
   private final Probe<HostResources> resources;
   private final Probe<List<Finding>> ensemble;
   private final Probe<HealthExchange.Others> others;
+  private final Probe<List<Finding>> attachments;
+  private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
   /** Creates the health model. This must happen before the node assembles an array. */
@@ -94,17 +97,24 @@ public final class NodeHealth implements AutoCloseable {
             HostResources.INTERVAL,
             () -> HostResources.measure(config),
             env);
-    Optional<EnsembleCheck> servers =
+    this.attachments =
+        new Probe<>("the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
+    boolean hasSeveralServers =
         config
             .cluster()
             .flatMap(ClusterConfig::servers)
-            .map(options -> new EnsembleCheck(options, env));
+            .filter(options -> options.connectString().contains(","))
+            .isPresent();
+    Optional<EnsembleCheck> servers =
+        membership
+            .filter(_ -> hasSeveralServers)
+            .map(member -> new EnsembleCheck(member::probeZooKeeper, env));
     this.ensemble =
         new Probe<>(
             "the ZooKeeper servers",
             List.of(),
             HostResources.INTERVAL,
-            () -> servers.map(EnsembleCheck::find).orElse(List.of()),
+            () -> servers.isPresent() ? servers.get().find() : List.of(),
             env);
     Optional<HealthExchange> exchange = membership.map(HealthExchange::new);
     this.others =
@@ -127,8 +137,26 @@ public final class NodeHealth implements AutoCloseable {
     timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
   }
 
+  /** Sets the query for the problems of the host's attachments, which is run once a second. */
+  public void watchAttachments(Await.Task<List<Problem>> query) {
+    attachmentQuery = query;
+  }
+
+  private List<Finding> findInAttachments() throws IOException {
+    return attachmentQuery.run().stream()
+        .map(problem ->
+            new Finding(
+                    ProblemCode.of(problem).orElseThrow(),
+                    problem.array(),
+                    problem.subject(),
+                    problem.message())
+                .advice(problem.advice())
+                .age(env.wallClock().millis() - problem.since().toEpochMilli()))
+        .toList();
+  }
+
   private boolean cycle() {
-    Stream.of(resources, ensemble, others).forEach(Probe::refresh);
+    Stream.of(resources, ensemble, attachments, others).forEach(Probe::refresh);
     var _ = current();
     tracker.announce();
     return true;
@@ -211,6 +239,7 @@ public final class NodeHealth implements AutoCloseable {
 
   private List<Finding> find() {
     List<Finding> found = new ArrayList<>(ensemble.latest());
+    found.addAll(attachments.latest());
     Optional<ClusterCheck> membership = clusterCheck();
     membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
@@ -232,7 +261,8 @@ public final class NodeHealth implements AutoCloseable {
       targets.latest().find(name, awayNodes(), found::add);
     }
     ResourceCheck.find(hosts, env.wallClock().instant(), found::add);
-    Stream.of(cluster, targets, resources).forEach(probe -> probe.overdue().ifPresent(found::add));
+    Stream.of(cluster, targets, resources, attachments)
+        .forEach(probe -> probe.overdue().ifPresent(found::add));
     return found;
   }
 

@@ -80,9 +80,7 @@ final class RedundancyCheck {
             .filter(disk -> disk.cause() != FailureCause.REPLACED)
             .toList();
     List<ReAddStatus> missing =
-        unused.stream()
-            .filter(disk -> !array.has(disk.disk()) && disk.cause().isTransient())
-            .toList();
+        unused.stream().filter(disk -> !array.has(disk.disk()) && isFault(disk.cause())).toList();
     missing.forEach(disk ->
         reasons.add("disk %s is missing (%s)".formatted(disk.disk(), disk.cause().description())));
     boolean explained = vacant <= failed.size() + missing.size();
@@ -112,7 +110,9 @@ final class RedundancyCheck {
       return finding.advice("Keep the other disks running until the rebuild has finished.");
     }
     Optional<ReAddStatus> next =
-        failed.isEmpty() ? missing.stream().findFirst() : lookUp(failed.getFirst(), unused);
+        failed.isEmpty()
+            ? missing.stream().filter(disk -> disk.cause().isTransient()).findFirst()
+            : lookUp(failed.getFirst(), unused);
     if (next.isPresent()) {
       return advise(finding, name, next.get());
     }
@@ -139,6 +139,14 @@ final class RedundancyCheck {
             .advice(reason + ". If it will not return, add an empty disk:")
             .command("mirrorctl add %s NEW", name)
         : finding.advice(reason + ".");
+  }
+
+  /** A disk that an operator has excluded may be long gone, so it does not explain a vacancy. */
+  private static boolean isFault(FailureCause cause) {
+    return cause.isTransient()
+        || cause == FailureCause.FLAPPING
+        || cause == FailureCause.SOURCE_ERRORS
+        || cause == FailureCause.DISK_ERROR;
   }
 
   private static boolean isPlanned(ReAddStatus disk) {

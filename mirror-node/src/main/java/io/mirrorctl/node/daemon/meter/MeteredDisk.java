@@ -7,13 +7,17 @@ import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.VolatileDevice;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /** A member whose requests are counted; it can what the disk below can. */
 public final class MeteredDisk extends MeteredDevice implements VolatileDevice, FencingDevice {
   private final Consumer<MeteredDisk> closed;
+  private final Ticker ticker;
+  private volatile OptionalLong shutdownNanos = OptionalLong.empty();
 
   /**
    * @param closed called when this disk is closed
@@ -21,6 +25,12 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
   public MeteredDisk(BlockDevice device, Ticker ticker, Consumer<MeteredDisk> closed) {
     super(device, ticker);
     this.closed = closed;
+    this.ticker = ticker;
+  }
+
+  /** Returns whether the disk's server has announced a shutdown within this period. */
+  public boolean hasAnnouncedShutdown(Duration period) {
+    return shutdownNanos.stream().anyMatch(nanos -> ticker.read() - nanos < period.toNanos());
   }
 
   @Override
@@ -65,7 +75,19 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
   @Override
   public void onShutdown(ShutdownListener listener) {
     if (device() instanceof VolatileDevice disk) {
-      disk.onShutdown(listener);
+      disk.onShutdown(
+          new ShutdownListener() {
+            @Override
+            public Vote announced() {
+              shutdownNanos = OptionalLong.of(ticker.read());
+              return listener.announced();
+            }
+
+            @Override
+            public void ended() {
+              listener.ended();
+            }
+          });
     }
   }
 

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.server.NbdExports;
@@ -20,6 +21,7 @@ import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStarts;
@@ -87,6 +89,7 @@ public final class Node implements Closeable {
   private final PrivateExport privateExport = new PrivateExport();
   private final NodeIscsi iscsi;
   private final Insight insight;
+  private final NodeHealth health;
   private final NodeStatus status;
   private final NodeService service;
   private final Optional<ControlServer> control;
@@ -141,8 +144,10 @@ public final class Node implements Closeable {
     this.iscsi = new NodeIscsi(config, arrays, membership, events, env);
     var slots = new SlotNames(config.name(), membership);
     this.insight = new Insight(slots, arrays, scans, announcements, env);
-    var health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
-    this.status = new NodeStatus(config, slots, arrays, scans, iscsi, insight, health, events, env);
+    this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
+    this.status =
+        new NodeStatus(
+            config, slots, arrays, scans, remembered, iscsi, insight, health, events, env);
     this.service =
         new NodeService(
             config,
@@ -303,6 +308,11 @@ public final class Node implements Closeable {
    */
   public Closeable listen(Consumer<NodeEvent> listener) {
     return events.tellAll(listener, env.io());
+  }
+
+  /** Includes the problems of the host's attachments in the node's health. The query may block. */
+  public void watchAttachments(Await.Task<List<Problem>> query) {
+    health.watchAttachments(query);
   }
 
   /**

@@ -9,13 +9,13 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.AbsentArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
@@ -37,6 +37,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final SlotNames slots;
   private final NodeArrays arrays;
   private final Scans scans;
+  private final RememberedArrays remembered;
   private final NodeMetrics metrics;
   private final LiveFeed live;
   private final NodeHealth health;
@@ -50,6 +51,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
       SlotNames slots,
       NodeArrays arrays,
       Scans scans,
+      RememberedArrays remembered,
       NodeIscsi iscsi,
       Insight insight,
       NodeHealth health,
@@ -59,6 +61,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     this.slots = slots;
     this.arrays = arrays;
     this.scans = scans;
+    this.remembered = remembered;
     this.events = events;
     this.env = env;
     this.health = health;
@@ -134,17 +137,17 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     return health.current();
   }
 
-  /** What the node lacks of what its command line and its configuration file ask of it. */
+  /** Lists the configured or remembered arrays that are not running, and a missing membership. */
   @Override
   public List<String> notReady() {
     if (!serves) {
       return List.of("node %s is starting or stopping".formatted(config.name()));
     }
+    NodeRequest.Autostart.Names autostart = remembered.autostart();
     Stream<String> missing =
-        Stream.concat(
-                config.arrays().stream().map(NodeRequest.Assemble::array),
-                config.scan().arrays().stream().map(WantedArray::name))
+        Stream.concat(autostart.configured().stream(), autostart.remembered().stream())
             .distinct()
+            .sorted()
             .filter(array -> !arrays.runs(array))
             .map(array -> "array %s is not in use: %s".formatted(array, reason(array)));
     return Stream.concat(missing, slots.membership().flatMap(NodeStatus::missing).stream())

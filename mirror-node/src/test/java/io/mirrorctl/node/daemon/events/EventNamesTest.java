@@ -8,6 +8,7 @@ import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
@@ -48,6 +49,19 @@ class EventNamesTest {
       add((NodeEvent) event, made);
     }
     add(NodeEvent.lost(NOW, 1), made);
+    Problem ofArray = problem(Severity.CRITICAL, "m", "m");
+    Problem ofNode = problem(Severity.WARNING, "", "n2");
+    add(Events.problem(NOW, ofArray), made);
+    add(Events.problem(NOW, ofNode), made);
+    add(Events.problemResolved(NOW, ofArray), made);
+    for (EventKind kind :
+        List.of(EventKind.ARRAY_FAILED, EventKind.ARRAY_DEGRADED, EventKind.ARRAY_WAITING)) {
+      add(Events.problem(NOW, ofArray, kind), made);
+    }
+    add(Events.problem(NOW, ofNode, EventKind.TAKEOVER_WAITING), made);
+    for (EventKind kind : List.of(EventKind.NODE_UNREACHABLE, EventKind.NODE_REACHABLE)) {
+      add(Events.ofMonitor(NOW, kind, "x"), made);
+    }
 
     Map<String, Set<String>> listed = new TreeMap<>();
     for (EventKind kind : EventKind.values()) {
@@ -80,6 +94,10 @@ class EventNamesTest {
     assertThat(event.toJson()).contains("\"severity\":\"info\"");
   }
 
+  private static Problem problem(Severity severity, String array, String subject) {
+    return new Problem("x", severity, array, subject, List.of(), NOW, "x", "x", Optional.empty());
+  }
+
   private static void add(NodeEvent event, Map<String, Set<String>> to) {
     JsonNode json = JsonMapper.shared().readTree(event.toJson());
     Set<String> keys = new TreeSet<>(json.propertyNames());
@@ -88,12 +106,18 @@ class EventNamesTest {
     to.put(event.event(), keys);
   }
 
-  /** What the static methods of a class make, which have no other event or array to start from. */
+  /**
+   * What the static methods of a class make, which have no other event, array or problem to start
+   * from.
+   */
   private static List<Object> madeBy(Class<?> maker, Class<?> type) {
     return Arrays.stream(maker.getDeclaredMethods())
         .filter(method -> Modifier.isStatic(method.getModifiers()) && !method.isSynthetic())
         .filter(method -> !Modifier.isPrivate(method.getModifiers()))
         .filter(method -> method.getReturnType() == type && !method.getName().equals("of"))
+        .filter(method ->
+            Arrays.stream(method.getParameterTypes())
+                .noneMatch(parameter -> parameter == Problem.class || parameter == EventKind.class))
         .map(EventNamesTest::call)
         .toList();
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.tuple;
 
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import com.google.common.base.Ticker;
@@ -10,10 +11,13 @@ import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
@@ -107,5 +111,21 @@ class ProblemTrackerTest {
     assertThat(after(Duration.ZERO, degraded.planned(true)).getFirst().severity())
         .isEqualTo(Severity.WARNING);
     assertThat(events).as("member-failed has reported it").isEmpty();
+  }
+
+  @Test
+  void aZooKeeperServerThatStopsServingBecomesAWarningAndIsSeenToReturn() throws IOException {
+    Map<String, Boolean> serving = new HashMap<>(Map.of("a:2181", true, "b:2181", false));
+    var check = new EnsembleCheck(() -> serving, env);
+    nanos.addAndGet(Duration.ofMinutes(1).toNanos());
+
+    assertThat(after(Duration.ZERO, check.find().toArray(Finding[]::new)))
+        .extracting(Problem::subject, Problem::severity)
+        .containsExactly(tuple("b:2181", Severity.INFO));
+    assertThat(after(NodeHealth.PLANNED_WORK_LIMIT, check.find().toArray(Finding[]::new)))
+        .extracting(Problem::severity)
+        .containsExactly(Severity.WARNING);
+    serving.put("b:2181", true);
+    assertThat(check.find()).isEmpty();
   }
 }
