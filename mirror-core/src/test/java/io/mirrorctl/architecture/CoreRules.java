@@ -7,6 +7,9 @@ import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 import static com.tngtech.archunit.library.dependencies.SlicesRuleDefinition.slices;
 
 import com.google.common.collect.ImmutableList;
+import com.tngtech.archunit.core.domain.JavaClass;
+import com.tngtech.archunit.library.dependencies.SliceAssignment;
+import com.tngtech.archunit.library.dependencies.SliceIdentifier;
 import java.nio.channels.AsynchronousServerSocketChannel;
 import java.nio.channels.AsynchronousSocketChannel;
 import java.nio.channels.NetworkChannel;
@@ -62,7 +65,8 @@ public final class CoreRules {
                     .doNotHaveSimpleName("package-info")
                     .should()
                     .resideInAnyPackage(known)))
-        .add(noCycles(root, "core"))
+        .addAll(new ArrayRules(root).rules())
+        .add(noCoreCycles(root))
         .add(
             new Rule(
                 "core uses the JDK and Guava only",
@@ -107,6 +111,32 @@ public final class CoreRules {
         .add(EnvRules.chance(root, "core"))
         .add(EnvRules.threads(root, "core"))
         .build();
+  }
+
+  /** Checks packages as {@link #noCycles} does, but separates the two layers of {@code array}. */
+  private static Rule noCoreCycles(String root) {
+    String core = root + ".core.";
+    var array = new ArrayRules(root);
+    var packages =
+        new SliceAssignment() {
+          @Override
+          public SliceIdentifier getIdentifierOf(JavaClass type) {
+            if (!type.getPackageName().startsWith(core)) {
+              return SliceIdentifier.ignore();
+            }
+            boolean isContract = array.layerOf(type).equals(ArrayRules.CONTRACT);
+            return SliceIdentifier.of(
+                isContract ? "array (contract)" : type.getPackageName().substring(core.length()));
+          }
+
+          @Override
+          public String getDescription() {
+            return "the packages of core";
+          }
+        };
+    return new Rule(
+        "packages of core do not use each other in a circle",
+        slices().assignedFrom(packages).should().beFreeOfCycles());
   }
 
   static Rule noCycles(String root, String module) {

@@ -45,7 +45,20 @@ class RulesBiteTest {
               .toList());
     }
     found.put("every class of core belongs to a layer", List.of("core.stray.Stray"));
-    found.put("packages of core do not use each other in a circle", List.of("Slice resync"));
+    for (String layer : ArrayRules.LAYERS.subList(0, ArrayRules.LAYERS.size() - 1)) {
+      found.put(
+          ArrayRules.nameOfRule(layer),
+          ArrayRules.forbiddenFor(layer).stream()
+              .map(other ->
+                  "Field <%s.%s> has type <%s>"
+                      .formatted(arrayPart(layer), other, arrayPart(other)))
+              .toList());
+    }
+    found.put(
+        "every class of core.array belongs to a layer", List.of("array.internal.stray.Unlayered"));
+    found.put(
+        "packages of core do not use each other in a circle",
+        List.of("Slice resync", "Slice array.internal.peer"));
     found.put("core uses the JDK and Guava only", List.of("OutsideSins.dependency()"));
     found.put("core opens no sockets", List.of("OutsideSins.address()", "OutsideSins.socket()"));
     found.put("only core.block uses channels", List.of("OutsideSins.file("));
@@ -122,6 +135,14 @@ class RulesBiteTest {
   private static String part(String module, String layer) {
     String name = Character.toUpperCase(layer.charAt(0)) + layer.substring(1) + "Part";
     return ROOT + "." + module + "." + layer + "." + name;
+  }
+
+  private static String arrayPart(String layer) {
+    return switch (layer) {
+      case ArrayRules.CONTRACT -> ROOT + ".core.array.ArrayEvent";
+      case ArrayRules.FACADE -> part("core", "array");
+      default -> part("core.array.internal", layer);
+    };
   }
 
   private static List<String> methodsOf(String sins) {

@@ -8,15 +8,18 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The large packages list their classes by job in {@code package-info.java}. */
+/** The large packages list their classes or subpackages in {@code package-info.java}. */
 class PackageMapsTest {
   private static final Pattern NAME = Pattern.compile("\\{@code[\\s*]+([A-Z]\\w+)}");
 
+  private static final Pattern PACKAGE = Pattern.compile("\\{@code[\\s*]+([a-z]+)}");
+
   @ParameterizedTest
-  @ValueSource(strings = {"array", "block"})
+  @ValueSource(strings = "block")
   void theMapNamesEveryClassAndNoOther(String name) throws IOException {
     Path directory = Path.of("src/main/java/io/mirrorctl/core", name);
     String map = Files.readString(directory.resolve("package-info.java"));
@@ -28,6 +31,22 @@ class PackageMapsTest {
               .filter(file -> !file.equals("package-info"))
               .toList();
       assertThat(named).as("package-info.java of " + name).hasSameElementsAs(classes);
+    }
+  }
+
+  @Test
+  void theOverviewOfTheArrayNamesEveryInternalPackageAndNoOther() throws IOException {
+    Path directory = Path.of("src/main/java/io/mirrorctl/core/array");
+    String overview = Files.readString(directory.resolve("package-info.java"));
+    List<String> named =
+        PACKAGE
+            .matcher(overview.substring(overview.indexOf("<ol>")))
+            .results()
+            .map(found -> found.group(1))
+            .toList();
+    try (Stream<Path> packages = Files.list(directory.resolve("internal"))) {
+      assertThat(named)
+          .hasSameElementsAs(packages.map(path -> path.getFileName().toString()).toList());
     }
   }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.internal.atomic.RedoReservation;
 import java.io.IOException;
 
 /** Reserves the end of an array for the redo area that atomic writes need, and releases it. */

@@ -1,6 +1,8 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
 import java.io.IOException;
 import java.util.Optional;
 

@@ -1,5 +1,14 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.internal.assembly.Traces;
+import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.DiskReturn;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.DiskProof;
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.List;

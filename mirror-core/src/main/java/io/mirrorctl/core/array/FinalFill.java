@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.Closeable;
 import java.io.IOException;

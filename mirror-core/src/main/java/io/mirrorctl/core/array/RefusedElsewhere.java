@@ -20,7 +20,7 @@ public final class RefusedElsewhere extends IOException {
   }
 
   /** It has not found the disk. */
-  RefusedElsewhere(int slot) {
+  public RefusedElsewhere(int slot) {
     this(slot, "it does not find the disk", true);
   }
 

@@ -1,6 +1,20 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumRequests;
+import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
+import io.mirrorctl.core.array.internal.integrity.MemberImages;
+import io.mirrorctl.core.array.internal.integrity.Verifier;
+import io.mirrorctl.core.array.internal.io.BadBlockRepair;
+import io.mirrorctl.core.array.internal.io.MemberWrite;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadSelection;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;

@@ -1,5 +1,15 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.sync.RangeCopy;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import java.io.IOException;
 import java.util.List;
@@ -74,7 +84,7 @@ public final class SyncWork {
 
   /**
    * Begins a pass over the array as it is now; empty if there is nothing to do, or not now. Its
-   * user calls {@link SyncPass#finish} or {@link SyncPass#abort} at the end.
+   * user calls {@code SyncPass.finish} or {@code SyncPass.abort} at the end.
    *
    * @throws IOException if the loss of a member cannot be recorded: until then nothing is copied
    */

@@ -6,7 +6,7 @@ import java.io.IOException;
 public final class WritesOutException extends IOException {
   private static final long serialVersionUID = 1L;
 
-  WritesOutException(String disk) {
+  public WritesOutException(String disk) {
     super(disk + ": old writes have not returned");
   }
 }

@@ -1,8 +1,8 @@
 package io.mirrorctl.core.resync;
 
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.SyncPass;
 import io.mirrorctl.core.array.SyncWork;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;

@@ -1,9 +1,9 @@
 package io.mirrorctl.core.resync;
 
-import io.mirrorctl.core.array.ChecksumWork;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;

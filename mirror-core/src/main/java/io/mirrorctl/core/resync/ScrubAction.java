@@ -1,12 +1,12 @@
 package io.mirrorctl.core.resync;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.ChecksumWork;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.DamageLog;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
+import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;

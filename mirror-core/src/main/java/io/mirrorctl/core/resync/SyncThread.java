@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.array.SyncPass;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;

@@ -1,5 +1,16 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.SilentDisks;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 
 /** Gives tests access to the components of an assembled array. */
@@ -14,51 +25,51 @@ public final class ArrayInternals {
     return new ArrayInternals(array);
   }
 
-  DiskWatch watch() {
+  public DiskWatch watch() {
     return array.watch;
   }
 
-  MemberChanges members() {
+  public MemberChanges members() {
     return array.members;
   }
 
-  SilentDisks silent() {
+  public SilentDisks silent() {
     return array.silent;
   }
 
-  ReaderChoice readers() {
+  public ReaderChoice readers() {
     return array.readers;
   }
 
-  IoGate gate() {
+  public IoGate gate() {
     return array.gate;
   }
 
-  SyncGate syncGate() {
+  public SyncGate syncGate() {
     return array.syncGate;
   }
 
-  RangeLock ranges() {
+  public RangeLock ranges() {
     return array.ranges;
   }
 
-  SuspendList suspended() {
+  public SuspendList suspended() {
     return array.suspended;
   }
 
-  WriteIntentBitmap bitmap() {
+  public WriteIntentBitmap bitmap() {
     return array.bitmap;
   }
 
-  ExpectedDisks expected() {
+  public ExpectedDisks expected() {
     return array.expected;
   }
 
-  ArrayChecksums checksums() {
+  public ArrayChecksums checksums() {
     return array.checksums;
   }
 
-  RedoReservation redo() {
+  public RedoReservation redo() {
     return array.redo;
   }
 }

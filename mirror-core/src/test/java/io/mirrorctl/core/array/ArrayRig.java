@@ -70,7 +70,7 @@ public final class ArrayRig {
         kind, kind == BitmapKind.NONE ? 0 : CHUNK, assumeClean, members, writeMostly, spares);
   }
 
-  static void createArray(
+  public static void createArray(
       BitmapKind kind,
       long chunkBytes,
       boolean assumeClean,
@@ -114,7 +114,7 @@ public final class ArrayRig {
   }
 
   /** The same with this bitmap. */
-  static List<SimDisk> newDisks(BitmapKind kind, int count) throws IOException {
+  public static List<SimDisk> newDisks(BitmapKind kind, int count) throws IOException {
     List<SimDisk> disks = disks(count);
     createArray(kind, disks);
     return disks;
@@ -263,7 +263,7 @@ public final class ArrayRig {
   }
 
   /** Closes what a refused assembly has closed already, for another look. */
-  static List<SimDisk> again(List<SimDisk> disks) throws IOException {
+  public static List<SimDisk> again(List<SimDisk> disks) throws IOException {
     for (SimDisk disk : disks) {
       disk.close();
     }
@@ -271,7 +271,7 @@ public final class ArrayRig {
   }
 
   /** An assembly is refused for this reason, which it tells. */
-  static void refused(ArrayException.Reason reason, String what, ThrowingCallable call) {
+  public static void refused(ArrayException.Reason reason, String what, ThrowingCallable call) {
     assertThatThrownBy(call)
         .isInstanceOfSatisfying(ArrayException.class, e -> assertThat(e.reason()).isEqualTo(reason))
         .hasMessageContaining(what);

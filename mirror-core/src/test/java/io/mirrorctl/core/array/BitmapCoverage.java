@@ -2,6 +2,8 @@ package io.mirrorctl.core.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.member.Candidate;
 import io.mirrorctl.core.format.BitmapHeaderRead;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.SlotImage;
@@ -16,7 +18,7 @@ import java.util.List;
  * Invariant I2, from the disks of a dead array alone: where members differ that will be taken for
  * equal, each of them has the bit.
  */
-final class BitmapCoverage {
+public final class BitmapCoverage {
   private BitmapCoverage() {}
 
   /** Throws an error that names the chunk unless it holds. */
@@ -37,7 +39,7 @@ final class BitmapCoverage {
   }
 
   /** What an assembly with --run makes of the disks. */
-  static AssemblyPlan plan(List<SimDisk> disks) throws IOException {
+  public static AssemblyPlan plan(List<SimDisk> disks) throws IOException {
     List<Candidate> candidates = new ArrayList<>();
     for (SimDisk disk : disks) {
       candidates.add(Candidate.read(disk));

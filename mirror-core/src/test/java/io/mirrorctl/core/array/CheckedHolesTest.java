@@ -8,6 +8,7 @@ import static io.mirrorctl.core.array.ArrayRig.disks;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.internal.io.ReadSelection;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;

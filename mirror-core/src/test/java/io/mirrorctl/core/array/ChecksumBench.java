@@ -4,6 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.Scrubbing.Correction;
+import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapKind;
@@ -24,21 +25,21 @@ import java.util.function.Predicate;
  * As {@link CrashBench}, with checksums: eight blocks in two chunks and three pages. So a chunk has
  * two pages, and the second page lies in both chunks.
  */
-final class ChecksumBench {
-  static final int BLOCKS = 8;
-  static final int VALUES_PER_PAGE = 3;
-  static final long DATA = 1 << 20;
-  static final long DISK_BYTES = DATA + 24L * BLOCK_BYTES;
+public final class ChecksumBench {
+  public static final int BLOCKS = 8;
+  public static final int VALUES_PER_PAGE = 3;
+  public static final long DATA = 1 << 20;
+  public static final long DISK_BYTES = DATA + 24L * BLOCK_BYTES;
 
   private ChecksumBench() {}
 
   /** Two members of a stopped array, all of whose blocks have checksums. */
-  static List<SimDisk> covered(BitmapKind kind) throws IOException {
+  public static List<SimDisk> covered(BitmapKind kind) throws IOException {
     return covered(kind, List.of(disk(0), disk(1)));
   }
 
   /** Creates such an array on the given disks. */
-  static List<SimDisk> covered(BitmapKind kind, List<SimDisk> disks) throws IOException {
+  public static List<SimDisk> covered(BitmapKind kind, List<SimDisk> disks) throws IOException {
     ArrayCreation.plan(
             new ArrayCreation.Request(
                 "any:crash",
@@ -63,35 +64,35 @@ final class ChecksumBench {
     return ArrayRig.reopen(disks);
   }
 
-  static SimDisk disk(int number) {
+  public static SimDisk disk(int number) {
     return new SimDisk("disk" + number, DISK_BYTES);
   }
 
-  static MirrorArray assemble(List<SimDisk> disks) throws IOException {
+  public static MirrorArray assemble(List<SimDisk> disks) throws IOException {
     return CrashBench.assemble(disks, true, Runnable::run);
   }
 
-  static SectorRange blocks(long first, long count) {
+  public static SectorRange blocks(long first, long count) {
     return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
   }
 
   /** A block whose versions differ in one sector, so that a power cut has few outcomes. */
-  static byte[] content(int version) {
+  public static byte[] content(int version) {
     return Arrays.copyOf(ArrayRig.bytes(version, 512), BLOCK_BYTES);
   }
 
-  static void write(MirrorArray array, long block, int version) throws IOException {
+  public static void write(MirrorArray array, long block, int version) throws IOException {
     array.device().write(block * BLOCK_BYTES, ByteBuffer.wrap(content(version)), WriteOption.NONE);
   }
 
-  static byte[] read(MirrorArray array, long block) throws IOException {
+  public static byte[] read(MirrorArray array, long block) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
     array.device().read(block * BLOCK_BYTES, data);
     return data.array();
   }
 
   /** One turn in which unknown pages are filled from the data. */
-  static void fill(MirrorArray array) throws IOException {
+  public static void fill(MirrorArray array) throws IOException {
     ChecksumWork work = array.checksums().work();
     work.beginTurn();
     for (Optional<SectorRange> next = work.unfilled(0, 1);
@@ -103,12 +104,12 @@ final class ChecksumBench {
   }
 
   /** What the bitmap's daemon does after a sweep. */
-  static void store(MirrorArray array) throws IOException {
+  public static void store(MirrorArray array) throws IOException {
     array.checksums().work().tick(false);
   }
 
   /** One turn in which all of the array is checked. */
-  static List<Mismatch> check(MirrorArray array, Correction correction) throws IOException {
+  public static List<Mismatch> check(MirrorArray array, Correction correction) throws IOException {
     array.checksums().work().beginTurn();
     List<Mismatch> found =
         array.scrubbing().check(new SectorRange(0, array.scrubbing().sizeSectors()), correction);
@@ -117,7 +118,7 @@ final class ChecksumBench {
   }
 
   /** Something that happens between two operations of a disk. */
-  interface Event {
+  public interface Event {
     void run() throws IOException;
   }
 
@@ -127,7 +128,7 @@ final class ChecksumBench {
    * @param disk takes the hook
    * @return whether it has happened
    */
-  static AtomicBoolean once(
+  public static AtomicBoolean once(
       Consumer<SimDisk.Hook> disk, Predicate<SimOperation> when, Event event) {
     var happened = new AtomicBoolean();
     disk.accept(operation -> {
@@ -139,14 +140,14 @@ final class ChecksumBench {
   }
 
   /** I13 for these in-sync members together, and for each alone. */
-  static void assertTrueOnDisks(List<SimDisk> inSync) {
+  public static void assertTrueOnDisks(List<SimDisk> inSync) {
     var oracle = new ChecksumOracle();
     oracle.check(inSync);
     inSync.forEach(disk -> oracle.check(List.of(disk)));
   }
 
   /** Neither reads nor a check call anything wrong, nor has anything since the array started. */
-  static void assertNoneIsCalledWrong(MirrorArray array) throws IOException {
+  public static void assertNoneIsCalledWrong(MirrorArray array) throws IOException {
     array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
     List<String> wrong = new ArrayList<>();
     check(array, new Correction.Off()).forEach(mismatch -> wrong.addAll(mismatch.wrong()));
@@ -154,7 +155,7 @@ final class ChecksumBench {
     assertNoneWasCounted(array);
   }
 
-  static void assertNoneWasCounted(MirrorArray array) {
+  public static void assertNoneWasCounted(MirrorArray array) {
     array
         .checksums()
         .status()

@@ -33,7 +33,7 @@ public final class ChecksumRig {
     return disks;
   }
 
-  static ArrayCreation.Request request(List<SimDisk> disks, long bytes) {
+  public static ArrayCreation.Request request(List<SimDisk> disks, long bytes) {
     return new ArrayCreation.Request(
         "any:test",
         disks,

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -24,10 +25,10 @@ import java.util.concurrent.TimeUnit;
  * An array of two members and two chunks in the hands of one thread: nothing happens that is not
  * asked for, and the same again gives the same disks.
  */
-final class CrashBench {
-  static final int CHUNK_SECTORS = 8;
+public final class CrashBench {
+  public static final int CHUNK_SECTORS = 8;
   static final int SECTORS = 2 * CHUNK_SECTORS;
-  static final long DISK_BYTES = (1 << 20) + SECTORS * 512L;
+  public static final long DISK_BYTES = (1 << 20) + SECTORS * 512L;
 
   private static final ScheduledExecutorService NEVER =
       new ScheduledThreadPoolExecutor(0) {
@@ -40,11 +41,11 @@ final class CrashBench {
 
   private CrashBench() {}
 
-  static Env env(Executor io) {
+  public static Env env(Executor io) {
     return env(io, 2);
   }
 
-  static Env env(Executor io, long seed) {
+  public static Env env(Executor io, long seed) {
     return new Env(
         Ticker.systemTicker(),
         InstantSource.fixed(Instant.ofEpochSecond(1_800_000_000)),
@@ -53,7 +54,7 @@ final class CrashBench {
         NEVER);
   }
 
-  static List<SimDisk> create(BitmapKind kind, int members) throws IOException {
+  public static List<SimDisk> create(BitmapKind kind, int members) throws IOException {
     List<SimDisk> disks = new ArrayList<>();
     for (int i = 0; i < members; i++) {
       disks.add(new SimDisk("disk" + i, DISK_BYTES));
@@ -77,7 +78,7 @@ final class CrashBench {
     return disks;
   }
 
-  static MirrorArray assemble(List<? extends BlockDevice> disks, boolean run, Executor io)
+  public static MirrorArray assemble(List<? extends BlockDevice> disks, boolean run, Executor io)
       throws IOException {
     return MirrorArray.assemble(
         "crash",
@@ -88,7 +89,7 @@ final class CrashBench {
   }
 
   /** Copies until nothing is to be copied. */
-  static void copyAll(MirrorArray array) throws IOException {
+  public static void copyAll(MirrorArray array) throws IOException {
     boolean done = false;
     while (!done) {
       Optional<SyncPass> pass = array.sync().begin();

@@ -17,11 +17,11 @@ import java.util.stream.IntStream;
  * <p>Only cuts while a flush or a durable write is on its way are looked at, and the one at the
  * end: what an earlier one may leave, the next of these may leave too.
  */
-final class CrashPoints {
+public final class CrashPoints {
 
   /** Told of each outcome of each crash point. */
   @FunctionalInterface
-  interface Judge {
+  public interface Judge {
     /** What the array owed its clients at that moment is {@code promised}. */
     void judge(List<DiskImage> disks, int[] promised) throws IOException;
   }
@@ -70,7 +70,7 @@ final class CrashPoints {
   /**
    * @param disks before the first entry
    */
-  CrashPoints(List<DiskImage> disks, Judge judge) {
+  public CrashPoints(List<DiskImage> disks, Judge judge) {
     this.judge = judge;
     for (DiskImage disk : disks) {
       Cache cache = new Cache();
@@ -79,7 +79,7 @@ final class CrashPoints {
     }
   }
 
-  long cuts() {
+  public long cuts() {
     return cuts;
   }
 
@@ -88,7 +88,7 @@ final class CrashPoints {
    *
    * @param promised what is owed when all of it has ended
    */
-  void judge(List<DiskLog.Entry> log, int fromStep, int[] promised) throws IOException {
+  public void judge(List<DiskLog.Entry> log, int fromStep, int[] promised) throws IOException {
     for (Map.Entry<Integer, List<DiskLog.Entry>> step : steps(log).entrySet()) {
       if (step.getKey() >= fromStep) {
         judgeStep(step.getValue());

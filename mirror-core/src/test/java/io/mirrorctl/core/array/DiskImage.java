@@ -14,11 +14,11 @@ import java.util.Map;
  *
  * @param sectors by number; those that are missing are zero
  */
-record DiskImage(Map<Long, Content> sectors) {
+public record DiskImage(Map<Long, Content> sectors) {
   static final int SECTOR = 512;
 
   /** Of one sector. */
-  static final class Content {
+  public static final class Content {
     static final Content ZERO = of(new byte[SECTOR], 0);
 
     private final byte[] bytes;
@@ -29,7 +29,7 @@ record DiskImage(Map<Long, Content> sectors) {
       this.hash = Hashing.murmur3_128().hashBytes(bytes);
     }
 
-    static Content of(byte[] data, int at) {
+    public static Content of(byte[] data, int at) {
       return new Content(Arrays.copyOfRange(data, at, at + SECTOR));
     }
 
@@ -44,7 +44,7 @@ record DiskImage(Map<Long, Content> sectors) {
     }
   }
 
-  static DiskImage of(SimDisk disk) {
+  public static DiskImage of(SimDisk disk) {
     Map<Long, Content> sectors = new HashMap<>();
     byte[] data = disk.peek(0, Math.toIntExact(disk.sizeBytes()));
     for (int at = 0; at < data.length; at += SECTOR) {
@@ -55,14 +55,14 @@ record DiskImage(Map<Long, Content> sectors) {
     return new DiskImage(sectors);
   }
 
-  DiskImage with(long sector, Content content) {
+  public DiskImage with(long sector, Content content) {
     Map<Long, Content> changed = new HashMap<>(sectors);
     changed.put(sector, content);
     return new DiskImage(changed);
   }
 
   /** Equal for equal disks. */
-  HashCode fingerprint() {
+  public HashCode fingerprint() {
     List<HashCode> all = new ArrayList<>();
     all.add(Content.ZERO.hash);
     sectors.forEach((sector, content) -> {
@@ -79,7 +79,7 @@ record DiskImage(Map<Long, Content> sectors) {
   }
 
   /** A disk that holds this durably. */
-  SimDisk disk(String name, long sizeBytes) {
+  public SimDisk disk(String name, long sizeBytes) {
     SimDisk disk = new SimDisk(name, sizeBytes);
     sectors.forEach((sector, content) -> disk.corrupt(sector * SECTOR, content.bytes));
     return disk;

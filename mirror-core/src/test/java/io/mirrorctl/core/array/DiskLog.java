@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.internal.member.Legs;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -22,7 +23,7 @@ import java.util.function.Supplier;
  * <p>To know that, it is also where the array's I/O runs. {@link Legs} sends the members' parts of
  * an operation here, but does that of the first member itself: what comes from the same call.
  */
-final class DiskLog implements Executor {
+public final class DiskLog implements Executor {
   private static final StackWalker STACK = StackWalker.getInstance();
 
   /**
@@ -34,7 +35,7 @@ final class DiskLog implements Executor {
    * @param durable whether it is on the medium when it ends; also of a flush
    * @param promised what the array owed its clients when it began
    */
-  record Entry(
+  public record Entry(
       int node,
       int disk,
       int step,
@@ -60,11 +61,11 @@ final class DiskLog implements Executor {
   /** Whether the first member has its part. */
   private boolean firstServed;
 
-  DiskLog(Supplier<int[]> promises) {
+  public DiskLog(Supplier<int[]> promises) {
     this.promises = promises;
   }
 
-  List<Entry> entries() {
+  public List<Entry> entries() {
     return List.copyOf(entries);
   }
 
@@ -93,7 +94,7 @@ final class DiskLog implements Executor {
     }
   }
 
-  /** The calls that led to {@link Legs#run}; empty outside. */
+  /** The calls that led to {@code Legs.run}; empty outside. */
   private static String asker() {
     return STACK.walk(frames ->
         frames
@@ -130,7 +131,7 @@ final class DiskLog implements Executor {
   }
 
   /** The disk for a node, with all that is done to it in this log. */
-  BlockDevice logged(int node, int number, BlockDevice disk) {
+  public BlockDevice logged(int node, int number, BlockDevice disk) {
     return new ForwardingDevice(disk) {
       @Override
       public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {

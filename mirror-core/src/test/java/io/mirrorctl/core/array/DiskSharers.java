@@ -1,6 +1,8 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -36,14 +38,14 @@ import org.awaitility.Awaitility;
  * <p>Windows are announced wider than asked, as a real cluster may: by granules to those who hear
  * of them, and whole to those who come in later.
  */
-final class DiskSharers implements AutoCloseable {
+public final class DiskSharers implements AutoCloseable {
   /** Called at each step of a change, on the sender's thread; may let it die. */
   @FunctionalInterface
-  interface Steps {
+  public interface Steps {
     void at(TestNode sender, String step);
   }
 
-  static final int SLOTS = 4;
+  public static final int SLOTS = 4;
 
   /** Of a window, about, so that also few dirty chunks make several. */
   static final long WINDOW_SECTORS = 24;
@@ -52,7 +54,7 @@ final class DiskSharers implements AutoCloseable {
 
   /** What a node reaches a disk through. */
   @FunctionalInterface
-  interface Wire {
+  public interface Wire {
     BlockDevice to(SimDisk disk, int slot);
   }
 
@@ -70,7 +72,7 @@ final class DiskSharers implements AutoCloseable {
   private volatile Steps steps = (_, _) -> {};
 
   /** Whether a node that fails to use a member looks at it before it is failed for all. */
-  volatile boolean looks;
+  public volatile boolean looks;
 
   // guarded by this
   private final TreeMap<Integer, TestNode> view = new TreeMap<>();
@@ -80,12 +82,12 @@ final class DiskSharers implements AutoCloseable {
   private final List<TestNode> everybody = new ArrayList<>();
   private long deaths;
 
-  DiskSharers(List<SimDisk> disks) {
+  public DiskSharers(List<SimDisk> disks) {
     this(disks, Env.system(), (disk, _) -> disk);
   }
 
   /** With disks that begin reads and writes without a thread, too. */
-  static DiskSharers starting(List<SimDisk> disks) {
+  public static DiskSharers starting(List<SimDisk> disks) {
     return new DiskSharers(
         disks, Env.system(), (disk, _) -> new StartingDisk(disk, Env.system().io()));
   }
@@ -93,7 +95,7 @@ final class DiskSharers implements AutoCloseable {
   /**
    * @param env of all nodes
    */
-  DiskSharers(List<SimDisk> disks, Env env, Wire wire) {
+  public DiskSharers(List<SimDisk> disks, Env env, Wire wire) {
     this.disks = disks;
     this.env = env;
     this.wire = wire;
@@ -107,19 +109,19 @@ final class DiskSharers implements AutoCloseable {
     return wire.to(disk, slot);
   }
 
-  void steps(Steps next) {
+  public void steps(Steps next) {
     steps = next;
   }
 
-  NodeLock token() {
+  public NodeLock token() {
     return token;
   }
 
-  NodeLock resync() {
+  public NodeLock resync() {
     return resync;
   }
 
-  int resyncsBegun() {
+  public int resyncsBegun() {
     return resyncsBegun.get();
   }
 
@@ -128,25 +130,25 @@ final class DiskSharers implements AutoCloseable {
     refusals.incrementAndGet();
   }
 
-  int refusals() {
+  public int refusals() {
     return refusals.get();
   }
 
-  synchronized List<TestNode> nodes() {
+  public synchronized List<TestNode> nodes() {
     return List.copyOf(view.values());
   }
 
   // ---- joining and leaving
 
   /** A node that also copies what is to be copied. */
-  TestNode join() throws Exception {
+  public TestNode join() throws Exception {
     TestNode node = joinIdle();
     node.startSync();
     return node;
   }
 
   /** A node that leaves copying to others. */
-  TestNode joinIdle() throws Exception {
+  public TestNode joinIdle() throws Exception {
     List<SimDisk> present = members();
     TestNode node;
     synchronized (this) {
@@ -189,7 +191,7 @@ final class DiskSharers implements AutoCloseable {
   }
 
   /** A clean leave; bits that are left are taken over by who stays. */
-  void leave(TestNode node) throws IOException {
+  public void leave(TestNode node) throws IOException {
     node.leaving = true;
     node.close();
     boolean dirty =
@@ -283,13 +285,13 @@ final class DiskSharers implements AutoCloseable {
   }
 
   /** A disk that all nodes can find. */
-  SimDisk bring(SimDisk disk) {
+  public SimDisk bring(SimDisk disk) {
     strangers.add(disk);
     return disk;
   }
 
   /** Not any more. */
-  void hide(SimDisk disk) {
+  public void hide(SimDisk disk) {
     strangers.remove(disk);
   }
 
@@ -362,7 +364,7 @@ final class DiskSharers implements AutoCloseable {
   }
 
   /** Dies and is buried. */
-  void kill(TestNode node) throws IOException {
+  public void kill(TestNode node) throws IOException {
     node.die("killed");
     bury(node);
   }
@@ -382,7 +384,7 @@ final class DiskSharers implements AutoCloseable {
   }
 
   /** What survivors do when a node is gone: put in order what it began, and take its slot over. */
-  void bury(TestNode dead) throws IOException {
+  public void bury(TestNode dead) throws IOException {
     notice(dead);
     Awaitility.await()
         .atMost(GiveUp.AFTER)
@@ -507,12 +509,12 @@ final class DiskSharers implements AutoCloseable {
 
   // ---- what is on the disks
 
-  SlotImage slot(int disk, int slot) throws IOException {
+  public SlotImage slot(int disk, int slot) throws IOException {
     Candidate candidate = Candidate.read(disks.get(disk));
     return candidate.metadata().readSlot(disks.get(disk), slot);
   }
 
-  Superblock superblock(int disk) throws IOException {
+  public Superblock superblock(int disk) throws IOException {
     return ArrayRig.superblock(disks.get(disk));
   }
 
@@ -528,7 +530,7 @@ final class DiskSharers implements AutoCloseable {
   /**
    * Runs an event when a node first reaches a step with this prefix. Returns whether it has run.
    */
-  AtomicBoolean once(String prefix, IoTask event) {
+  public AtomicBoolean once(String prefix, IoTask event) {
     var happened = new AtomicBoolean();
     steps((_, step) -> {
       if (step.startsWith(prefix) && !happened.getAndSet(true)) {

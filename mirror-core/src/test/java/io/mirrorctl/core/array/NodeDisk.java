@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
  * One node's way to a disk that others use too. It can break while theirs hold, be watched or
  * stopped at any operation, and ends with the node's lease.
  */
-final class NodeDisk implements VolatileDevice {
+public final class NodeDisk implements VolatileDevice {
   private volatile BlockDevice leased;
   private final TestLease lease;
   private final boolean starts;
@@ -41,7 +41,7 @@ final class NodeDisk implements VolatileDevice {
    * @param disk requests can also be started here if it is a {@link StartingDisk}
    * @param inFlight counts the node's operations on all disks
    */
-  NodeDisk(BlockDevice disk, TestLease lease, AtomicInteger inFlight) {
+  public NodeDisk(BlockDevice disk, TestLease lease, AtomicInteger inFlight) {
     this.leased = new LeasedDevice(disk, lease);
     this.lease = lease;
     this.starts = disk instanceof StartingDisk;
@@ -50,7 +50,7 @@ final class NodeDisk implements VolatileDevice {
   }
 
   /** It is behind a network, that this node can lose alone. */
-  NodeDisk remote() {
+  public NodeDisk remote() {
     remote = true;
     return this;
   }
@@ -65,7 +65,7 @@ final class NodeDisk implements VolatileDevice {
     hurried = true;
   }
 
-  boolean wasHurried() {
+  public boolean wasHurried() {
     return hurried;
   }
 
@@ -75,26 +75,26 @@ final class NodeDisk implements VolatileDevice {
   }
 
   /** This node comes to another disk from now on, and does not notice. */
-  void leadsTo(BlockDevice disk) {
+  public void leadsTo(BlockDevice disk) {
     leased = new LeasedDevice(disk, lease);
   }
 
   /** A new connection of this node leads there; throws if it must not be used. */
-  void meets(SimDisk found) throws IOException {
+  public void meets(SimDisk found) throws IOException {
     Objects.requireNonNull(admission, "the array asks for no proof").check(found);
   }
 
   /** This node sees so much of it. */
-  void shows(long bytes) {
+  public void shows(long bytes) {
     sizeBytes = bytes;
   }
 
-  void breaks(IoFailure failure) {
+  public void breaks(IoFailure failure) {
     broken = failure;
   }
 
   /** Whether it was broken. */
-  boolean heals() {
+  public boolean heals() {
     boolean was = broken != null;
     broken = null;
     return was;
@@ -108,7 +108,7 @@ final class NodeDisk implements VolatileDevice {
   }
 
   /** Called before every operation, which has not yet asked for the lease. */
-  void hook(SimDisk.Hook next) {
+  public void hook(SimDisk.Hook next) {
     hook = next;
   }
 

@@ -7,9 +7,9 @@ import java.util.Deque;
 import java.util.Optional;
 
 /** A lock that one node of a {@link DiskSharers} has at a time, in the order of asking. */
-final class NodeLock {
+public final class NodeLock {
   /** A place in the queue; whose is the first has the lock. */
-  static final class Ticket {
+  public static final class Ticket {
     private final TestNode node;
     private final boolean urgent;
 
@@ -21,7 +21,7 @@ final class NodeLock {
 
   private final Deque<Ticket> queue = new ArrayDeque<>();
 
-  Ticket acquire(TestNode node) throws DeviceException, InterruptedException {
+  public Ticket acquire(TestNode node) throws DeviceException, InterruptedException {
     return acquire(node, false);
   }
 
@@ -71,7 +71,7 @@ final class NodeLock {
     return Optional.ofNullable(queue.peek()).map(ticket -> ticket.node).filter(TestNode::isDead);
   }
 
-  synchronized void release(Ticket ticket) {
+  public synchronized void release(Ticket ticket) {
     queue.remove(ticket);
     notifyAll();
   }
@@ -91,7 +91,7 @@ final class NodeLock {
     return queue.stream().skip(1).anyMatch(ticket -> ticket.urgent);
   }
 
-  synchronized int waiting() {
+  public synchronized int waiting() {
     return Math.max(0, queue.size() - 1);
   }
 }

@@ -9,10 +9,10 @@ import java.util.Optional;
 import java.util.function.UnaryOperator;
 
 /** Runs the automatic re-add with a record in memory, for disks that the array still has open. */
-final class ReAddRig implements FailureStore, DiskLocator {
+public final class ReAddRig implements FailureStore, DiskLocator {
   private FailureRecord record = FailureRecord.EMPTY;
 
-  void start(MirrorArray array) {
+  public void start(MirrorArray array) {
     array.reAdd().start(this, this, true);
   }
 

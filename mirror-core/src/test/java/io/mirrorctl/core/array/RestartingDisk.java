@@ -19,20 +19,20 @@ import org.jspecify.annotations.Nullable;
  * A simulated disk behind a server that can be restarted, and then loses what was not flushed, or
  * serves another disk.
  */
-final class RestartingDisk implements VolatileDevice {
+public final class RestartingDisk implements VolatileDevice {
   private final String name;
   private SimDisk disk;
   private boolean lost;
   private @Nullable Admission admission;
   private @Nullable IOException refusal;
 
-  RestartingDisk(SimDisk disk) {
+  public RestartingDisk(SimDisk disk) {
     this.name = disk.name();
     this.disk = disk;
   }
 
   /** The server comes back with this disk. */
-  void serves(SimDisk next) {
+  public void serves(SimDisk next) {
     Admission by;
     synchronized (this) {
       disk = next;
@@ -66,14 +66,14 @@ final class RestartingDisk implements VolatileDevice {
   }
 
   /** The server comes back without anything that was not flushed. */
-  synchronized void restart() {
+  public synchronized void restart() {
     disk.powerCut(new AllLost());
     disk = disk.reopen();
     lost = true;
   }
 
   /** Makes {@link SimDisk#powerCut} lose every unflushed sector. */
-  static final class AllLost extends Random {
+  public static final class AllLost extends Random {
     private static final long serialVersionUID = 1L;
 
     @Override
@@ -82,7 +82,7 @@ final class RestartingDisk implements VolatileDevice {
     }
   }
 
-  synchronized SimDisk disk() {
+  public synchronized SimDisk disk() {
     return disk;
   }
 

@@ -18,6 +18,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.simulation.SimDisk;

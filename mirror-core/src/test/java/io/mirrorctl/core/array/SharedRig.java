@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -23,13 +24,13 @@ import org.awaitility.Awaitility;
 import org.awaitility.core.ConditionTimeoutException;
 
 /** What tests of shared arrays have in common. */
-final class SharedRig {
-  static final int CHUNK = (int) ArrayRig.CHUNK;
+public final class SharedRig {
+  public static final int CHUNK = (int) ArrayRig.CHUNK;
 
   private SharedRig() {}
 
   /** With the same UUIDs in each run, because they say which member is read where. */
-  static List<SimDisk> clustered(int count) throws IOException {
+  public static List<SimDisk> clustered(int count) throws IOException {
     List<SimDisk> disks = ArrayRig.disks(count);
     Env system = Env.system();
     var seeded =
@@ -40,11 +41,11 @@ final class SharedRig {
 
   /** Work that may fail. */
   @FunctionalInterface
-  interface Work {
+  public interface Work {
     void run() throws Exception;
   }
 
-  static CompletableFuture<Void> start(Work work) {
+  public static CompletableFuture<Void> start(Work work) {
     CompletableFuture<Void> done = new CompletableFuture<>();
     Thread.ofPlatform()
         .daemon()
@@ -59,7 +60,7 @@ final class SharedRig {
     return done;
   }
 
-  static void finish(CompletableFuture<?> work) {
+  public static void finish(CompletableFuture<?> work) {
     try {
       work.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
     } catch (CompletionException e) {
@@ -68,11 +69,11 @@ final class SharedRig {
   }
 
   /** How it ended does not matter. */
-  static void end(CompletableFuture<?> work) {
+  public static void end(CompletableFuture<?> work) {
     work.handle((_, _) -> "ended").orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
   }
 
-  static void awaitThat(String what, BooleanSupplier condition) {
+  public static void awaitThat(String what, BooleanSupplier condition) {
     Awaitility.await(what)
         .atMost(GiveUp.AFTER)
         .pollInterval(Duration.ofMillis(1))
@@ -80,13 +81,13 @@ final class SharedRig {
   }
 
   /** Gives wrong code the time to go on. */
-  static void assertWaits(CompletableFuture<?> work) throws InterruptedException {
+  public static void assertWaits(CompletableFuture<?> work) throws InterruptedException {
     Thread.sleep(30);
     assertThat(work).isNotDone();
   }
 
   /** Waits until the node has copied all and every node has been told of it. */
-  static void awaitInSync(TestNode node) {
+  public static void awaitInSync(TestNode node) {
     try {
       awaitThat(
           node + " has copied all",
@@ -100,11 +101,11 @@ final class SharedRig {
   }
 
   /** Stops the first change of these bytes of the array that a node sends to a disk. */
-  static final class Stop {
+  public static final class Stop {
     private final CountDownLatch reached = new CountDownLatch(1);
     private final CountDownLatch go = new CountDownLatch(1);
 
-    Stop(SimDisk disk, NodeDisk way, long offset, long length) throws IOException {
+    public Stop(SimDisk disk, NodeDisk way, long offset, long length) throws IOException {
       var there = ArrayRig.onDisk(disk, offset, length);
       way.hook(operation -> {
         if (operation.changes(there)) {
@@ -123,13 +124,13 @@ final class SharedRig {
       });
     }
 
-    void awaitReached() throws InterruptedException {
+    public void awaitReached() throws InterruptedException {
       assertThat(reached.await(GiveUp.SECONDS, TimeUnit.SECONDS))
           .as("the operation began")
           .isTrue();
     }
 
-    void go() {
+    public void go() {
       go.countDown();
     }
   }
@@ -147,7 +148,7 @@ final class SharedRig {
     }
   }
 
-  static void awaitUninterruptibly(CountDownLatch latch) {
+  public static void awaitUninterruptibly(CountDownLatch latch) {
     boolean interrupted = false;
     while (true) {
       try {
@@ -162,14 +163,14 @@ final class SharedRig {
     }
   }
 
-  static byte[] filled(int fill) {
+  public static byte[] filled(int fill) {
     byte[] data = new byte[CHUNK];
     Arrays.fill(data, (byte) fill);
     return data;
   }
 
   /** When it has taken this step of a change of members. */
-  static void dieAt(DiskSharers cluster, TestNode node, String step) {
+  public static void dieAt(DiskSharers cluster, TestNode node, String step) {
     cluster.steps((sender, at) -> {
       if (sender == node && at.equals(step)) {
         node.die("killed when it had " + at);
@@ -178,14 +179,14 @@ final class SharedRig {
   }
 
   /** What the disk is on all nodes. */
-  static void assertState(DiskSharers cluster, SimDisk disk, Class<?> state) {
+  public static void assertState(DiskSharers cluster, SimDisk disk, Class<?> state) {
     for (TestNode node : cluster.nodes()) {
       assertThat(node.state(disk.name())).as("on %s", node).isInstanceOf(state);
     }
   }
 
   /** Bits go when all is equal; asks every node to look. */
-  static void assertClean(DiskSharers cluster, List<SimDisk> disks) throws IOException {
+  public static void assertClean(DiskSharers cluster, List<SimDisk> disks) throws IOException {
     for (TestNode node : cluster.nodes()) {
       node.array().clearIdleBits();
     }
@@ -198,18 +199,19 @@ final class SharedRig {
     }
   }
 
-  static void assertEqual(List<SimDisk> disks) throws IOException {
+  public static void assertEqual(List<SimDisk> disks) throws IOException {
     ArrayRig.assertEqualData(
         disks.getFirst(), disks.subList(1, disks.size()).toArray(SimDisk[]::new));
   }
 
   /** Begins to copy, if there is anything to copy. */
-  static Optional<SyncPass> begin(TestNode node) throws IOException {
+  public static Optional<SyncPass> begin(TestNode node) throws IOException {
     return node.array().sync().begin();
   }
 
   /** Copies all of it, while others write elsewhere. */
-  static void copyAll(TestNode node, SyncPass pass) throws IOException, InterruptedException {
+  public static void copyAll(TestNode node, SyncPass pass)
+      throws IOException, InterruptedException {
     try (ClusterPort.Permit permit = node.beginResync()) {
       Optional<SectorRange> next = pass.next(0);
       while (next.isPresent()) {

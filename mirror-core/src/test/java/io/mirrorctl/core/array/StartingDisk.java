@@ -12,10 +12,10 @@ import java.nio.ByteBuffer;
 import java.util.concurrent.Executor;
 
 /** A disk that begins requests with a batch, as the kernel's do; they run on threads of its own. */
-final class StartingDisk extends ForwardingDevice {
+public final class StartingDisk extends ForwardingDevice {
   private final Executor threads;
 
-  StartingDisk(BlockDevice disk, Executor threads) {
+  public StartingDisk(BlockDevice disk, Executor threads) {
     super(disk);
     this.threads = threads;
   }

@@ -7,7 +7,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
 
 /** Keeps operations of a disk from their end until it is told otherwise. */
-final class StuckDisk implements AutoCloseable {
+public final class StuckDisk implements AutoCloseable {
   private final SimDisk disk;
   private final CountDownLatch end = new CountDownLatch(1);
   private final AtomicInteger stuck = new AtomicInteger();
@@ -15,7 +15,7 @@ final class StuckDisk implements AutoCloseable {
   /**
    * @param which of those that begin from now on
    */
-  StuckDisk(SimDisk disk, Predicate<SimOperation> which) {
+  public StuckDisk(SimDisk disk, Predicate<SimOperation> which) {
     this.disk = disk;
     disk.hook(operation -> {
       if (which.test(operation)) {
@@ -29,17 +29,17 @@ final class StuckDisk implements AutoCloseable {
     });
   }
 
-  static StuckDisk all(SimDisk disk) {
+  public static StuckDisk all(SimDisk disk) {
     return new StuckDisk(disk, _ -> true);
   }
 
   /** How many have not come to their end, or had not when it answered again. */
-  int stuck() {
+  public int stuck() {
     return stuck.get();
   }
 
   /** What is stuck happens now, and later operations as on any disk. */
-  void answer() {
+  public void answer() {
     disk.hook(_ -> {});
     end.countDown();
   }

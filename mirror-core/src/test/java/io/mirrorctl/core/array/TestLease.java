@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.SectorRange;
 
 /** A lease that ends when the test says so. */
-final class TestLease implements IoLease {
+public final class TestLease implements IoLease {
   private volatile boolean over;
 
   void end() {

@@ -16,8 +16,8 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /** A node of a {@link DiskSharers}: an array, its port, and what it takes to die. */
-final class TestNode implements ClusterPort {
-  static final SearchTime NO_PATIENCE =
+public final class TestNode implements ClusterPort {
+  public static final SearchTime NO_PATIENCE =
       unseen -> {
         throw unseen;
       };
@@ -34,7 +34,7 @@ final class TestNode implements ClusterPort {
   final AtomicInteger inFlight = new AtomicInteger();
 
   /** Calls of this node that others have yet to answer. */
-  final AtomicInteger calling = new AtomicInteger();
+  public final AtomicInteger calling = new AtomicInteger();
 
   /** It has the token because it is being assembled. */
   volatile boolean joining;
@@ -43,27 +43,27 @@ final class TestNode implements ClusterPort {
   volatile boolean changingChecksums;
 
   /** Whether the node behaves like a release that does not report the blocks it has written. */
-  volatile boolean earlierRelease;
+  public volatile boolean earlierRelease;
 
   /** It is leaving: clients are to turn to others. */
   volatile boolean leaving;
 
   private volatile String dead;
 
-  TestNode(DiskSharers cluster, int slot, List<SimDisk> shared) {
+  public TestNode(DiskSharers cluster, int slot, List<SimDisk> shared) {
     this.cluster = cluster;
     this.slot = slot;
     this.ways = new Random(slot);
     shared.forEach(disk -> disks.add(new NodeDisk(cluster.wire(disk, slot), lease, inFlight)));
   }
 
-  void assemble() throws IOException {
+  public void assemble() throws IOException {
     array =
         MirrorArray.assemble(
             "node" + slot, disks, ArrayOptions.DEFAULT.withRun(true), this, cluster.env());
   }
 
-  void startSync() {
+  public void startSync() {
     sync = new SyncThread(array, this, cluster.env());
     sync.start();
   }
@@ -72,47 +72,47 @@ final class TestNode implements ClusterPort {
     return cluster;
   }
 
-  SyncThread sync() {
+  public SyncThread sync() {
     return sync;
   }
 
-  MirrorArray array() {
+  public MirrorArray array() {
     return array;
   }
 
-  ArrayControl control() {
+  public ArrayControl control() {
     return array.control();
   }
 
   /** The node's own way to a disk that is not in the array yet. */
-  NodeDisk way(SimDisk disk) {
+  public NodeDisk way(SimDisk disk) {
     NodeDisk way = new NodeDisk(cluster.wire(disk, slot), lease, inFlight);
     disks.add(way);
     return way;
   }
 
   /** It has closed the array and not left yet: it answers everything, and does nothing. */
-  volatile boolean deaf;
+  public volatile boolean deaf;
 
   /** It does not find disks that others announce. */
-  volatile boolean blind;
+  public volatile boolean blind;
 
   /** Adds a disk; who waits for a node that does not find it gives up at once. */
-  void add(SimDisk disk) throws IOException {
+  public void add(SimDisk disk) throws IOException {
     array.members().add(way(disk), false, NO_PATIENCE);
   }
 
   /** Adds a disk that holds something. */
-  void overwrite(SimDisk disk) throws IOException {
+  public void overwrite(SimDisk disk) throws IOException {
     array.members().add(way(disk), true, NO_PATIENCE);
   }
 
-  NodeDisk disk(int number) {
+  public NodeDisk disk(int number) {
     return disks.get(number);
   }
 
   /** Its lease is over for good; whoever cares has to {@link DiskSharers#bury} it. */
-  void die(String reason) {
+  public void die(String reason) {
     dead = reason;
     lease.end();
     if (array != null) {
@@ -121,11 +121,11 @@ final class TestNode implements ClusterPort {
     cluster.died();
   }
 
-  boolean isDead() {
+  public boolean isDead() {
     return dead != null;
   }
 
-  String causeOfDeath() {
+  public String causeOfDeath() {
     return dead;
   }
 
@@ -144,21 +144,21 @@ final class TestNode implements ClusterPort {
     return ways.nextBoolean() ? new StartingDevice(array.device()) : array.device();
   }
 
-  void write(long offset, int fill, int length) throws IOException {
+  public void write(long offset, int fill, int length) throws IOException {
     device().write(offset, ArrayRig.filled(fill, length), WriteOption.NONE);
   }
 
-  byte[] read(long offset, int length) throws IOException {
+  public byte[] read(long offset, int length) throws IOException {
     byte[] data = new byte[length];
     device().read(offset, ByteBuffer.wrap(data));
     return data;
   }
 
-  MemberState state(int disk) {
+  public MemberState state(int disk) {
     return state(disks.get(disk).name());
   }
 
-  MemberState state(String name) {
+  public MemberState state(String name) {
     return array.status().members().stream()
         .filter(member -> member.disk().equals(name))
         .findFirst()
@@ -166,11 +166,11 @@ final class TestNode implements ClusterPort {
         .state();
   }
 
-  void fail(int disk) throws IOException {
+  public void fail(int disk) throws IOException {
     array.members().fail(disks.get(disk).name());
   }
 
-  void reAdd(int disk) throws IOException {
+  public void reAdd(int disk) throws IOException {
     array.members().reAdd(disks.get(disk).name());
   }
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.internal.io.SuspendList;
 import io.mirrorctl.core.block.SectorRange;
 import java.util.List;
 

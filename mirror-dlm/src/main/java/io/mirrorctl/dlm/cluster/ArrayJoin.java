@@ -2,14 +2,14 @@ package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ArrayIdentity;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.array.LateRange;
-import io.mirrorctl.core.array.LateWriteAnalysis;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
+import io.mirrorctl.core.array.internal.assembly.LateWriteAnalysis;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;

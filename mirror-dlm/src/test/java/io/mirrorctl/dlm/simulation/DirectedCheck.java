@@ -18,11 +18,11 @@ record DirectedCheck(String id, String test, String symptom) {
       List.of(
           new DirectedCheck(
               "A14",
-              "core.array.SharedCopyingTest#aNodeThatWaitsForItsTurnToCopyCanLeave",
+              "core.array.internal.sync.SharedCopyingTest#aNodeThatWaitsForItsTurnToCopyCanLeave",
               "TimeoutException"),
           new DirectedCheck(
               "T2",
-              "core.array.SuspendListTest#windowsAreTheirResyncersAndHalfOpen",
+              "core.array.internal.io.SuspendListTest#windowsAreTheirResyncersAndHalfOpen",
               "in slot 2's window"),
           new DirectedCheck(
               "T4",
@@ -30,7 +30,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "valid=false"),
           new DirectedCheck(
               "R10",
-              "core.array.SharedCopyingTest#aReadRepairDoesNotOverwriteAnotherNodesWrite",
+              "core.array.internal.sync.SharedCopyingTest#aReadRepairDoesNotOverwriteAnotherNodesWrite",
               "bytes["),
           new DirectedCheck(
               "R13",
@@ -46,7 +46,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "raise a throwable"),
           new DirectedCheck(
               "R19",
-              "core.array.SharedCopyingTest#aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt",
+              "core.array.internal.sync.SharedCopyingTest#aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt",
               "bytes["),
           new DirectedCheck(
               "early",
@@ -86,7 +86,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "to contain exactly"),
           new DirectedCheck(
               "elsewhere",
-              "core.array.ReaderChoiceTest#aSlowReadOfASharedArrayIsNotRedirected",
+              "core.array.internal.io.ReaderChoiceTest#aSlowReadOfASharedArrayIsNotRedirected",
               "may be redirected"),
           new DirectedCheck(
               "unknown",
@@ -94,7 +94,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "raise a throwable"),
           new DirectedCheck(
               "raced",
-              "core.array.ReadPolicyTest#whatWasReadWhileAWriteBeganIsReadAgain",
+              "core.array.internal.io.ReadPolicyTest#whatWasReadWhileAWriteBeganIsReadAgain",
               "the second disk"),
           new DirectedCheck(
               "logged",
@@ -102,7 +102,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "BadBlockLog"),
           new DirectedCheck(
               "others",
-              "core.array.SharedDisksTest#aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote",
+              "core.array.internal.peer.SharedDisksTest#aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote",
               "raise a throwable"));
 
   static Optional<DirectedCheck> of(PlantedBug bug) {

@@ -20,39 +20,41 @@ final class PlantedBugs {
           bug(
               "A1",
               "bits are cleared while a role is vacant",
-              "core/array/SlotStorage",
+              "core/array/internal/metadata/SlotStorage",
               "set.isComplete() && !members.isUnsettled()",
               "!members.isUnsettled()"),
           bug(
                   "A2",
                   "what is written while a member is away leaves no bit",
-                  "core/array/ArrayData",
+                  "core/array/internal/io/ArrayData",
                   "CountedWrite.start(range, note, bitmap, account);",
                   "CountedWrite.start(members.current().isComplete() ? range : new SectorRange(0, 0), note, bitmap, account);")
               .with(
-                  "core/array/ArrayData", ".write(write.range(), durable", ".write(range, durable"),
+                  "core/array/internal/io/ArrayData",
+                  ".write(write.range(), durable",
+                  ".write(range, durable"),
           bug(
               "A3",
               "a failed write ends as a good one",
-              "core/array/CountedWrite",
+              "core/array/internal/io/CountedWrite",
               "bits.endWrite(range, everywhere);",
               "bits.endWrite(range, true);"),
           bug(
               "A4",
               "a read goes to a member that is being filled",
-              "core/array/ReadSelection",
+              "core/array/internal/io/ReadSelection",
               "for (Leg leg : set.inSync()) { if (usable",
               "for (Leg leg : set.receiving()) { if (usable"),
           bug(
               "A7",
               "a dead node's bits are read from a member that is being filled",
-              "core/array/SlotStorage",
+              "core/array/internal/metadata/SlotStorage",
               "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.readable()) {",
               "void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException { for (Leg leg : members.current().receiving().reversed().stream().limit(1).filter(one -> !members.isCondemned(one.member())).toList()) {"),
           bug(
               "A8",
               "pages of slots other than 0 are not written",
-              "core/array/SlotStorage",
+              "core/array/internal/metadata/SlotStorage",
               "boolean single = pages.size() == 1;",
               "boolean single = pages.size() == 1; if (slot > 0) { return; }"),
           bug(
@@ -81,13 +83,13 @@ final class PlantedBugs {
           bug(
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
-              "core/array/SharedControl",
+              "core/array/internal/peer/SharedControl",
               "bitmap.rewriteAll(); storage.clear(slot, bitmap.header());",
               "storage.clear(slot, bitmap.header());"),
           bug(
               "T2",
               "the end of one node's window opens those of all",
-              "core/array/SuspendList",
+              "core/array/internal/io/SuspendList",
               "windows.remove(slot);",
               "windows.clear();"),
           bug(
@@ -106,19 +108,19 @@ final class PlantedBugs {
           bug(
               "T6",
               "a write that found no window is not counted as in flight",
-              "core/array/SuspendList",
+              "core/array/internal/io/SuspendList",
               "inFlight.add(range);",
               ""),
           bug(
               "T7",
               "copying and a write of the same place overlap",
-              "core/array/RangeCopy",
+              "core/array/internal/sync/RangeCopy",
               "try (var _ = ranges.acquire(range)) { BadBlockLog",
               "try { BadBlockLog"),
           bug(
               "T8",
               "of several dirty slots only the first is read",
-              "core/array/Assembly",
+              "core/array/internal/assembly/Assembly",
               "loadSlot(candidate, slot, bitmap, false);",
               "loadSlot(candidate, slot, bitmap, false); break;"),
           bug(
@@ -142,13 +144,13 @@ final class PlantedBugs {
           bug(
               "R3",
               "the set of members changes while I/O by the old one is in flight",
-              "core/array/IoGate",
+              "core/array/internal/membership/IoGate",
               "try { while (passes > 0) {",
               "try { while (passes > 99) {"),
           bug(
               "R4",
               "reads take turns among members that may differ",
-              "core/array/ReadSelection",
+              "core/array/internal/io/ReadSelection",
               "return byHash(set, unit, usable);",
               "return byHash(set, TURN.incrementAndGet(), usable);"),
           bug(
@@ -166,19 +168,19 @@ final class PlantedBugs {
           bug(
               "R8",
               "overlapping writes of a node do not wait for each other",
-              "core/array/RangeLock",
+              "core/array/internal/io/RangeLock",
               "while (mine.ahead > 0) {",
               "while (mine.ahead > 99) {"),
           bug(
               "R10",
               "the repair of a read error does not keep other nodes' writes away",
-              "core/array/ReadRepair",
+              "core/array/internal/io/ReadRepair",
               "permit.announce(List.of(ClusterPort.Window.of(range)));",
               ""),
           bug(
               "R11",
               "the last in-sync member is failed too",
-              "core/array/MemberChanges",
+              "core/array/internal/membership/MemberChanges",
               "if (leg.isInSync() && (isLast(member) || isProposedAsLast(member))) { cluster.allFailed(); return false; }",
               ""),
           bug(
@@ -223,13 +225,13 @@ final class PlantedBugs {
           bug(
               "R19",
               "a repeated write goes only to members that did not have it",
-              "core/array/MemberWrite",
+              "core/array/internal/io/MemberWrite",
               "done.clear();",
               ""),
           bug(
               "R24",
               "a flush does not reach every member",
-              "core/array/MemberWrites",
+              "core/array/internal/io/MemberWrites",
               "Durable.EVERYTHING, () -> {}, new Legs.Flush()).toAcknowledge();",
               "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).toAcknowledge();"),
           bug(
@@ -241,19 +243,19 @@ final class PlantedBugs {
           bug(
               "page",
               "pages of the bitmap are written without being durable",
-              "core/array/SlotStorage",
+              "core/array/internal/metadata/SlotStorage",
               "single ? WriteOption.ONLY_DURABLE : WriteOption.NONE",
               "WriteOption.NONE"),
           bug(
               "loss",
               "a write is acknowledged before the loss of a member is recorded",
-              "core/array/MemberWrite",
+              "core/array/internal/io/MemberWrite",
               "while (outcome != Outcome.DONE) {",
               "while (outcome == Outcome.FAILED) {"),
           bug(
               "absent",
               "an array starts without members that are not at hand",
-              "core/array/Absentees",
+              "core/array/internal/assembly/Absentees",
               "if (alone && isWhole()) {",
               "if (numbers != null) {"),
           bug(
@@ -271,13 +273,13 @@ final class PlantedBugs {
           bug(
               "deaths",
               "a member is in sync though a node died while it was filled",
-              "core/array/SyncPass",
+              "core/array/internal/sync/SyncPass",
               "&& cluster.deaths() == deaths;",
               ";"),
           bug(
               "dirty",
               "a member is in sync though chunks became dirty while it was filled",
-              "core/array/SyncPass",
+              "core/array/internal/sync/SyncPass",
               "sameLegs(now) && bitmap.neededChunks() == 0",
               "sameLegs(now)"),
           bug(
@@ -289,7 +291,7 @@ final class PlantedBugs {
           bug(
               "source",
               "members are copied from another one than is read",
-              "core/array/RangeCopy",
+              "core/array/internal/sync/RangeCopy",
               "range.startBytes() / ReadSelection.UNIT_BYTES,",
               "range.startBytes() / ReadSelection.UNIT_BYTES + 5,"),
           bug(
@@ -301,7 +303,7 @@ final class PlantedBugs {
           bug(
               "events",
               "superblocks change and their events do not",
-              "core/array/MemberChanges",
+              "core/array/internal/membership/MemberChanges",
               "proposed = vacant.filledIn(next).withEvents(events);",
               "proposed = vacant.filledIn(next).withEvents(events - 1);"),
           bug(
@@ -326,7 +328,7 @@ final class PlantedBugs {
           bug(
               "back",
               "a disk is taken back while what it was sent before it failed is still out",
-              "core/array/MemberDevice",
+              "core/array/internal/member/MemberDevice",
               "if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) { throw writesOut(); }",
               ""),
           bug(
@@ -348,25 +350,27 @@ final class PlantedBugs {
           bug(
               "kept",
               "a disk that a node had given up stays, and nobody waits for what is out there",
-              "core/array/SharedControl",
+              "core/array/internal/peer/SharedControl",
               "while (member.device().owesAnswers() && !gate.isClosed()) {",
               "while (member == null) {"),
           bug(
                   "hung",
                   "a regroup waits for what hangs at a disk",
-                  "core/array/DiskWatch",
+                  "core/array/internal/member/DiskWatch",
                   "device.leaveBehind();",
                   "")
               .with(
-                  "core/array/MemberDevice", "lock.unlock(); } leaveBehind();", "lock.unlock(); }"),
+                  "core/array/internal/member/MemberDevice",
+                  "lock.unlock(); } leaveBehind();",
+                  "lock.unlock(); }"),
           bug(
                   "elsewhere",
                   "a read that takes long goes where another node may be writing",
-                  "core/array/ReaderChoice",
+                  "core/array/internal/io/ReaderChoice",
                   "set.inSync().size() > 1 && policy.asksWhatIsSettled() && isSettled(",
                   "set.inSync().size() > 1 && isSettled(")
               .with(
-                  "core/array/ReaderChoice",
+                  "core/array/internal/io/ReaderChoice",
                   "!policy.asksWhatIsSettled() || !leg.member().device().isLagging()",
                   "!leg.member().device().isLagging()"),
           bug(
@@ -384,7 +388,7 @@ final class PlantedBugs {
           bug(
               "lasting",
               "an update that is to be durable is not",
-              "core/array/AlignedRequests",
+              "core/array/internal/io/AlignedRequests",
               "rewrite(offset, length, update, durability(options));",
               "rewrite(offset, length, update, WriteOption.NONE);"),
           bug(

@@ -17,13 +17,13 @@ final class PlantedChecksumBugs {
           bug(
               "C9",
               "a takeover drops the checksum marks of the dead node",
-              "core/array/ArrayChecksums",
+              "core/array/internal/integrity/ArrayChecksums",
               "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
               "on.keeper().replace(List.of(slot));"),
           bug(
               "C22",
               "a disk that has lost writes is believed, as its old pages agree with it",
-              "core/array/ChecksumStorage",
+              "core/array/internal/integrity/ChecksumStorage",
               ".max(Comparator.comparingLong(Page::number))",
               ".min(Comparator.comparingLong(Page::number))"));
 }

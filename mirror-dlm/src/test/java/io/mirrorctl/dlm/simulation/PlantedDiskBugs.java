@@ -17,37 +17,37 @@ final class PlantedDiskBugs {
           bug(
               "unlogged",
               "a member is filled without sectors that no disk can read, and does not log them",
-              "core/array/RangeCopy",
+              "core/array/internal/sync/RangeCopy",
               "return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;",
               "return Result.DONE;"),
           bug(
               "unwritten",
               "a sector leaves the bad-block log though the write did not go there",
-              "core/array/PartialWrite",
+              "core/array/internal/member/PartialWrite",
               "if (!write.attempt(bad)) {",
               "if (bad.isEmpty()) {"),
           bug(
               "logged",
               "a write is acknowledged while the only members that have it log it as bad",
-              "core/array/MemberWrite",
+              "core/array/internal/io/MemberWrite",
               "if (!overwritten.isEmpty()) {",
               "if (false) {"),
           bug(
               "half-known",
               "any disk of the array passes for the member",
-              "core/array/MemberProof",
+              "core/array/internal/metadata/MemberProof",
               "s.setUuid().equals(array) && s.deviceUuid().equals(uuid)",
               "s.setUuid().equals(array)"),
           bug(
               "age",
               "an older state of a disk passes for the disk",
-              "core/array/MemberProof",
+              "core/array/internal/metadata/MemberProof",
               "if (used.isEmpty()) {",
               "if (used.isEmpty() || known.isPresent()) {"),
           bug(
               "others",
               "a disk passes that has all of this node's writes, and lacks those of others",
-              "core/array/MemberProof",
+              "core/array/internal/metadata/MemberProof",
               "closely && isShared ? onAll(member, geometry)",
               "!closely && isShared ? onAll(member, geometry)"));
 }

@@ -14,7 +14,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-never",
               "a disk that has returned is never re-added",
-              "core/array/AutomaticReAdd",
+              "core/array/internal/management/AutomaticReAdd",
               "attempt(found.get(), history, locator);",
               ""),
           bug(
@@ -26,7 +26,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-forgotten",
               "a restart discards the recorded causes",
-              "core/array/FailureRecordUpkeep",
+              "core/array/internal/management/FailureRecordUpkeep",
               "(forced && entry.cause().isTransient())",
               "entry.cause().isTransient()"),
           bug(
@@ -44,7 +44,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-removed",
               "a disk that another node has removed is re-added",
-              "core/array/SetSwitch",
+              "core/array/internal/metadata/SetSwitch",
               "FailureCause.REMOVED",
               "FailureCause.UNREACHABLE"),
           bug(
@@ -56,7 +56,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-mixed",
               "a disk is re-added beside a node of an earlier release",
-              "core/array/ReAddAgreement",
+              "core/array/internal/membership/ReAddAgreement",
               "return history.readyNodes().containsAll(otherNodes());",
               "return true;"),
           bug(
@@ -80,19 +80,19 @@ final class PlantedReAddBugs {
           bug(
               "readd-source",
               "the old copy is overwritten from a disk with read errors",
-              "core/array/FailureRecordUpkeep",
+              "core/array/internal/management/FailureRecordUpkeep",
               "return set.inSync().size() == 1",
               "return false"),
           bug(
               "readd-full",
               "a full disk is re-added without a trial write",
-              "core/array/ReAddAttempt",
+              "core/array/internal/management/ReAddAttempt",
               "checkSpace(disk);",
               ""),
           bug(
               "readd-snapshot",
               "a snapshot in place of the disk is overwritten",
-              "core/array/ReAddAttempt",
+              "core/array/internal/management/ReAddAttempt",
               "hasBitmap && !coveredByBitmap",
               "false"));
 
@@ -152,6 +152,6 @@ final class PlantedReAddBugs {
               "the disk stays out"),
           new DirectedCheck(
               "readd-snapshot",
-              "core.array.ReAddContentsTest#aSnapshotInPlaceOfTheDiskIsNotOverwritten",
+              "core.array.internal.management.ReAddContentsTest#aSnapshotInPlaceOfTheDiskIsNotOverwritten",
               "the disk stays out"));
 }

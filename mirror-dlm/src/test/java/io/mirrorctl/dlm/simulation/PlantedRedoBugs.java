@@ -26,7 +26,7 @@ final class PlantedRedoBugs {
           bug(
               "again",
               "an atomic write that has ended is done again after a death",
-              "core/array/AtomicWrites",
+              "core/array/internal/atomic/AtomicWrites",
               "uninterruptibly(place::clear);",
               "if (redo == null) { uninterruptibly(place::clear); }"));
 }

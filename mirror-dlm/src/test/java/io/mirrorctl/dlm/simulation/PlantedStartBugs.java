@@ -14,28 +14,28 @@ final class PlantedStartBugs {
           bug(
                   "first",
                   "a started write ends with the first member that has done it",
-                  "core/array/Legs",
+                  "core/array/internal/member/Legs",
                   "new Ends(legs.size(), ended);",
                   "new Ends(1, ended);")
-              .with("core/array/Legs", "if (--left > 0) {", "if (--left != 0) {"),
+              .with("core/array/internal/member/Legs", "if (--left > 0) {", "if (--left != 0) {"),
           bug(
               "account",
               "a started write is counted out of the bitmap when it begins",
-              "core/array/StartedRequests",
+              "core/array/internal/io/StartedRequests",
               "if (!started) { counted.end(true); }",
               "counted.end(true);"),
           bug(
                   "repeat",
                   "a started write lets go of its range before it is repeated",
-                  "core/array/MemberWrite",
+                  "core/array/internal/io/MemberWrite",
                   "void failed(IOException cause);",
                   "void failed(IOException cause); default void repeated() {}")
               .with(
-                  "core/array/MemberWrite",
+                  "core/array/internal/io/MemberWrite",
                   "} else { env.ioWhenPossible(() -> {",
                   "} else { then.repeated(); env.ioWhenPossible(() -> {")
               .with(
-                  "core/array/StartedRequests",
+                  "core/array/internal/io/StartedRequests",
                   "@Override public void done() { try { counted.done(); } finally { held.close();",
                   """
                   private boolean free;
@@ -44,7 +44,7 @@ final class PlantedStartBugs {
                   @Override public void done() { try { counted.done(); } finally { free();
                   """)
               .with(
-                  "core/array/StartedRequests",
+                  "core/array/internal/io/StartedRequests",
                   "counted.failed(cause); held.close();",
                   "counted.failed(cause); free();"),
           bug(
@@ -62,11 +62,11 @@ final class PlantedStartBugs {
           bug(
                   "buffer",
                   "a buffer is used again while its request is under way",
-                  "core/array/MemberDevice",
+                  "core/array/internal/member/MemberDevice",
                   "request.start(batch)) { return true;",
                   "request.start(batch)) { request.releaseEarly(); return true;")
               .with(
-                  "core/array/DiskRequest",
+                  "core/array/internal/member/DiskRequest",
                   "private @Nullable Throwable finish() {",
                   """
                   private boolean isReleased;
@@ -74,27 +74,27 @@ final class PlantedStartBugs {
                   private @Nullable Throwable finish() {
                   """)
               .with(
-                  "core/array/DiskRequest",
+                  "core/array/internal/member/DiskRequest",
                   "if (!left) { release(); }",
                   "if (!left && !isReleased) { release(); }"),
           bug(
                   "batch",
                   "a batch is kept back while the members change",
-                  "core/array/MemberWrite",
+                  "core/array/internal/io/MemberWrite",
                   "} finally { if (!started) { exit(); } } return started;",
                   "} finally { exit(); } return started;")
               .with(
-                  "core/array/MemberWrite",
+                  "core/array/internal/io/MemberWrite",
                   "if (failures.isEmpty() && isPlain()) { exit(); then.done();",
                   "if (failures.isEmpty()) { then.done();")
               .with(
-                  "core/array/MemberWrite",
+                  "core/array/internal/io/MemberWrite",
                   "settle(judge(targets, failures));",
                   "enter(); settle(judge(targets, failures));"),
           bug(
               "raced",
               "a started read does not ask at its end whether what it read may be undone",
-              "core/array/StartedRequests",
+              "core/array/internal/io/StartedRequests",
               "failure == null && !mayBeUndone();",
               "failure == null;"),
           bug(

@@ -16,7 +16,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a disk server exits before the nodes have released its disk",
-                "core/array/PlannedStops",
+                "core/array/internal/membership/PlannedStops",
                 "} return Vote.IN_USE;",
                 "} return Vote.PROCEED;"),
             "clientsDoNotWaitForAServerThatAnnouncedItsShutdown",
@@ -24,7 +24,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a disk is released in favor of one that is also stopping",
-                "core/array/PlannedStops",
+                "core/array/internal/membership/PlannedStops",
                 "other != except && other.device().isAvailable()",
                 "other != except"),
             "serversThatStopTogetherAreNeitherFailedNorDelayed",
@@ -32,7 +32,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "the last current copy stops during a rebuild",
-                "core/array/PlannedStops",
+                "core/array/internal/membership/PlannedStops",
                 "return Vote.REBUILDING;",
                 "return Vote.PROCEED;"),
             "theLastCopyIsKeptUntilAReturningDiskIsRebuilt",
@@ -40,7 +40,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "the last current copy waits for a rebuild that cannot start",
-                "core/array/PlannedStops",
+                "core/array/internal/membership/PlannedStops",
                 "returning || anyAvailable(set.recovering())",
                 "set.isDegraded()"),
             "theLastCopyIsNotDelayedIfNoOtherDiskCanBeRebuilt",
@@ -48,7 +48,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a regroup waits for the disk of a dead host",
-                "core/array/UnreachableDisks",
+                "core/array/internal/membership/UnreachableDisks",
                 "device.leaveBehind();",
                 ""),
             "aHostThatDiesWithANodeAndADiskCostsOneTimeout",
@@ -64,7 +64,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a ZooKeeper outage counts against a disk",
-                "core/array/UnreachableDisks",
+                "core/array/internal/membership/UnreachableDisks",
                 "!device.hasLease() ||",
                 ""),
             "aZooKeeperOutageAddsOnlyAShortGracePeriod",
@@ -72,7 +72,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "an outage of all disk servers counts against the last to return",
-                "core/array/UnreachableDisks",
+                "core/array/internal/membership/UnreachableDisks",
                 "|| availableCopies().findAny().isEmpty()",
                 ""),
             "anOutageOfAllServersFailsNoDisk",

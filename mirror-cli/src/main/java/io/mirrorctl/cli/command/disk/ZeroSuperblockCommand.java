@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.disk;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
-import io.mirrorctl.core.array.ClaimGuard;
+import io.mirrorctl.core.array.internal.ownership.ClaimGuard;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.core.array.DiscardedCopies;
+import io.mirrorctl.core.array.internal.integrity.DiscardedCopies;
 import io.mirrorctl.core.block.SmallFile;
 import io.mirrorctl.node.daemon.NodeConfig;
 import java.io.IOException;

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ArrayIdentity;
+import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.ArrayList;

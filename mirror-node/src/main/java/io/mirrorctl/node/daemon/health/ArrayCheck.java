@@ -5,7 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayWait;
-import io.mirrorctl.core.array.DamageSummary;
+import io.mirrorctl.core.array.internal.integrity.DamageSummary;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.NodeArray;

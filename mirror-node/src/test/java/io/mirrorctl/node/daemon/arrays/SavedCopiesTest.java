@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.arrays;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.array.DiscardedCopies;
+import io.mirrorctl.core.array.internal.integrity.DiscardedCopies;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.io.RandomAccessFile;

@@ -1,0 +1,54 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.ImmutableListMultimap;
+import io.mirrorctl.core.array.LateEffects;
+import io.mirrorctl.core.array.LateRange;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
+
+/** Maps the disk sectors of late writes to the data and the metadata of an array. */
+public final class LateWriteAnalysis {
+  private LateWriteAnalysis() {}
+
+  /** Reads the disks before they are assembled, and returns what the writes may have damaged. */
+  public static LateEffects effectsOf(
+      List<LateRange> late, List<? extends BlockDevice> devices, boolean takenOver)
+      throws IOException {
+    var data = ImmutableListMultimap.<UUID, SectorRange>builder();
+    boolean metadata = false;
+    Set<String> known = devices.stream().map(BlockDevice::name).collect(toImmutableSet());
+    for (BlockDevice device : devices) {
+      List<SectorRange> there =
+          late.stream()
+              .filter(range -> range.disk().equals(device.name()) || !known.contains(range.disk()))
+              .map(LateRange::sectors)
+              .toList();
+      if (there.isEmpty()) {
+        continue;
+      }
+      Superblock own = Candidate.read(device).superblock();
+      for (SectorRange sectors : there) {
+        metadata |= sectors.start() < own.dataOffset() || sectors.start() >= dataOf(own).end();
+        SectorRange inData = sectors.intersection(dataOf(own));
+        if (!inData.isEmpty()) {
+          data.put(
+              own.deviceUuid(),
+              SectorRange.ofLength(inData.start() - own.dataOffset(), inData.length()));
+        }
+      }
+    }
+    return new LateEffects(data.build(), metadata, takenOver);
+  }
+
+  private static SectorRange dataOf(Superblock own) {
+    return SectorRange.ofLength(own.dataOffset(), own.size());
+  }
+}

@@ -1,0 +1,60 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import java.util.List;
+
+/**
+ * What assembly found worth saying, for as long as it is so: what was wrong with a disk until that
+ * is back or let go, and which members were missing until all roles have one again.
+ */
+public final class Notices {
+  /** With what a notice begins that names the missing members. */
+  static final String WITHOUT = "started without ";
+
+  private final ImmutableList<String> found;
+  private final ImmutableSet<String> attached;
+
+  /**
+   * @param found sentences; one about a disk begins with its name and a colon
+   * @param members when the array started
+   */
+  public Notices(List<String> found, MemberSet members) {
+    this(found, disks(members));
+  }
+
+  public Notices and(List<String> more) {
+    return new Notices(
+        ImmutableList.<String>builder().addAll(found).addAll(more).build(), attached);
+  }
+
+  private Notices(List<String> found, ImmutableSet<String> attached) {
+    this.found = found.stream().distinct().collect(ImmutableList.toImmutableList());
+    this.attached = attached;
+  }
+
+  /** Those that still hold. */
+  public ImmutableList<String> at(MemberSet now) {
+    return found.stream()
+        .filter(notice -> !isMended(notice, now))
+        .collect(ImmutableList.toImmutableList());
+  }
+
+  private boolean isMended(String notice, MemberSet now) {
+    if (notice.startsWith(WITHOUT)) {
+      return !now.isDegraded();
+    }
+    ImmutableSet<String> there = disks(now);
+    return attached.stream()
+            .anyMatch(disk -> notice.startsWith(disk + ": ") && !there.contains(disk))
+        || now.legs().stream()
+            .anyMatch(leg -> !leg.isFaulty() && notice.startsWith(leg.member().disk() + ": "));
+  }
+
+  private static ImmutableSet<String> disks(MemberSet members) {
+    return members.legs().stream().map(leg -> leg.member().disk()).collect(toImmutableSet());
+  }
+}

@@ -1,0 +1,89 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static io.mirrorctl.core.block.SectorRange.SECTOR_BYTES;
+
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.member.SectorSize.Source;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockExtension;
+import io.mirrorctl.core.format.Trace;
+import java.time.Instant;
+import java.time.temporal.ChronoField;
+import java.util.Comparator;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
+
+/** Determines the {@link SectorSize} of an array from the disks that it is assembled from. */
+final class SectorSizeDetection {
+  private SectorSizeDetection() {}
+
+  /** Returns the size that the in-sync members record. md's own field takes precedence. */
+  static Optional<SectorSize> recorded(AssemblyPlan plan) {
+    int block = inSync(plan).mapToInt(Superblock::logicalBlockSize).reduce(0, Math::max);
+    if (block != 0) {
+      return Optional.of(new SectorSize(block, Source.MD_FIELD));
+    }
+    return inSync(plan)
+        .sorted(Comparator.comparingLong(Superblock::events).reversed())
+        .flatMap(superblock -> SuperblockExtension.of(superblock).stream())
+        .filter(extension -> extension.sectorBytes() != 0)
+        .findFirst()
+        .map(extension ->
+            new SectorSize(
+                extension.sectorBytes(),
+                extension.sectorSizeUncertain() ? Source.UNCERTAIN : Source.EXTENSION));
+  }
+
+  /**
+   * Infers the size that clients have seen so far, for an array that records none.
+   *
+   * <p>Linux presents the largest sector size of the members. Earlier releases did the same for
+   * clustered arrays, but presented 512 bytes for all others. Their timestamps identify them,
+   * because Linux and mdadm store whole seconds. If both have used the array, it keeps 512 bytes.
+   *
+   * @param trace the latest trace in the array's bitmap
+   */
+  static SectorSize infer(AssemblyPlan plan, BitmapKind kind, Trace trace) {
+    Superblock freshest = plan.freshest();
+    boolean createdByUs = hasMicroseconds(freshest.ctimeInstant());
+    boolean updatedByUs = inSync(plan).anyMatch(own -> hasMicroseconds(own.utimeInstant()));
+    // A trace that is newer than the superblocks comes from a start that never served a client.
+    boolean servedBefore =
+        trace.isKnown()
+            && TimeUnit.MICROSECONDS.toSeconds(trace.number())
+                <= freshest.utimeInstant().getEpochSecond();
+    boolean mayHaveServed = freshest.events() > 0 && (createdByUs || updatedByUs || servedBefore);
+    boolean clustered = kind == BitmapKind.CLUSTERED;
+    if (!clustered && mayHaveServed && createdByUs && updatedByUs) {
+      return new SectorSize(SECTOR_BYTES, Source.EXTENSION);
+    }
+    boolean degraded = inSync(plan).count() < freshest.raidDisks();
+    // A faulty disk that has been replaced no longer counts, except in a cluster.
+    int memberBytes =
+        plan.placed().stream()
+            .filter(
+                place -> degraded || clustered || !(place.state() instanceof MemberState.Faulty))
+            .mapToInt(place -> place.candidate().device().blockSizes().minimum())
+            .reduce(SECTOR_BYTES, Math::max);
+    if (memberBytes == SECTOR_BYTES) {
+      // A missing member may have larger sectors.
+      return new SectorSize(SECTOR_BYTES, degraded ? Source.UNCERTAIN : Source.EXTENSION);
+    }
+    return clustered || !mayHaveServed
+        ? new SectorSize(memberBytes, Source.EXTENSION)
+        : new SectorSize(SECTOR_BYTES, Source.UNCERTAIN);
+  }
+
+  private static boolean hasMicroseconds(Instant time) {
+    return time.get(ChronoField.MICRO_OF_SECOND) != 0;
+  }
+
+  private static Stream<Superblock> inSync(AssemblyPlan plan) {
+    return plan.placed().stream()
+        .filter(AssemblyPlan.Placed::isInSync)
+        .map(place -> place.candidate().superblock());
+  }
+}

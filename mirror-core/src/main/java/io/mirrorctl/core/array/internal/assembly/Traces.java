@@ -1,0 +1,152 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.format.Trace;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.IntStream;
+
+/**
+ * Which disks of an array are older states of themselves, restored from a snapshot: detected by the
+ * {@link Trace} of each bitmap slot, as events rise only when the array starts and stops.
+ *
+ * <p>Not recognised is a state from the last moments before a crash, after the last trace: 5 s at
+ * most. Its chunks are dirty and are made equal, but newer writes to them may be lost. An array
+ * without a bitmap has no traces.
+ */
+public final class Traces {
+  private final Map<Candidate, List<Trace>> bySlot = new HashMap<>();
+
+  /** Reads those of all slots of these disks. */
+  public static Traces read(List<Candidate> candidates) throws IOException {
+    Traces traces = new Traces();
+    for (Candidate candidate : candidates) {
+      traces.add(candidate);
+    }
+    return traces;
+  }
+
+  private void add(Candidate candidate) throws IOException {
+    List<Trace> found = new ArrayList<>();
+    for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
+      found.add(read(candidate, slot));
+    }
+    bySlot.put(candidate, found);
+  }
+
+  /** No array needs one to start: what cannot be read is none. */
+  private static Trace read(Candidate candidate, int slot) throws IOException {
+    try {
+      return candidate.metadata().readTrace(candidate.device(), slot);
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.MEDIUM) {
+        return Trace.NONE;
+      }
+      throw e;
+    }
+  }
+
+  /** The highest of a slot on any disk, so that none comes again. */
+  Trace last(int slot) {
+    return bySlot.values().stream().map(found -> of(found, slot)).reduce(Trace.NONE, Trace::max);
+  }
+
+  private static Trace of(List<Trace> found, int slot) {
+    return slot < found.size() ? found.get(slot) : Trace.NONE;
+  }
+
+  /**
+   * Has older states filled from the members that are current. To be asked while no node writes.
+   */
+  AssemblyPlan judge(AssemblyPlan plan) {
+    List<AssemblyPlan.Placed> placed = new ArrayList<>();
+    List<String> notices = new ArrayList<>(plan.notices());
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      Optional<Candidate> newer = newerThan(place, plan);
+      if (newer.isEmpty()) {
+        placed.add(place);
+        continue;
+      }
+      boolean covered = isCovered(place.candidate(), newer.get());
+      placed.add(new AssemblyPlan.Placed(place.candidate(), place.role(), filled(place, covered)));
+      notices.add(
+          "filled again%s: %s came in an older state than %s, as if put back from a snapshot"
+              .formatted(
+                  covered ? " with what it lacks" : "",
+                  place.candidate().disk(),
+                  newer.get().disk()));
+    }
+    return plan.with(placed, notices);
+  }
+
+  private Optional<Candidate> newerThan(AssemblyPlan.Placed place, AssemblyPlan plan) {
+    return place.state().receives()
+        ? plan.placed().stream()
+            .filter(AssemblyPlan.Placed::isInSync)
+            .map(AssemblyPlan.Placed::candidate)
+            .filter(other -> isOlder(place.candidate(), other))
+            .findFirst()
+        : Optional.empty();
+  }
+
+  private boolean isOlder(Candidate one, Candidate other) {
+    long events = one.superblock().events();
+    long others = other.superblock().events();
+    if (!isTraced(one) && isTraced(other)) {
+      return events < others; // a node that starts an array leaves a trace before events rise
+    }
+    return events <= others && isOlderInAnySlot(one, other) && !isOlderInAnySlot(other, one);
+  }
+
+  private boolean isTraced(Candidate candidate) {
+    return bySlot.get(candidate).stream().anyMatch(Trace::isKnown);
+  }
+
+  private boolean isOlderInAnySlot(Candidate one, Candidate other) {
+    List<Trace> own = bySlot.get(one);
+    List<Trace> others = bySlot.get(other);
+    return IntStream.range(0, Math.min(own.size(), others.size()))
+        .anyMatch(slot -> own.get(slot).isOlderThan(others.get(slot)));
+  }
+
+  private static MemberState filled(AssemblyPlan.Placed place, boolean covered) {
+    if (place.state() instanceof MemberState.Recovering r) {
+      return covered ? r : new MemberState.Recovering(0, false, r.replacement());
+    }
+    return new MemberState.Recovering(0, covered, false);
+  }
+
+  /**
+   * Whether the bits of a current member cover all that an older state lacks: none of what was
+   * written since has been cleared.
+   */
+  private boolean isCovered(Candidate older, Candidate current) {
+    List<Trace> own = bySlot.get(older);
+    List<Trace> others = bySlot.get(current);
+    boolean isTraced = isTraced(older);
+    for (int slot = 0; slot < others.size(); slot++) {
+      Trace mine = of(own, slot);
+      if (isTraced && mine.number() < others.get(slot).cleared()) {
+        return false;
+      }
+    }
+    return older.superblock().events() >= current.eventsCleared();
+  }
+
+  /**
+   * The same for a disk that comes back to a running array.
+   *
+   * @param current a member that is in sync, as it is now
+   */
+  public boolean isCoveredNow(Candidate older, Candidate current) throws IOException {
+    add(current);
+    return isCovered(older, current);
+  }
+}

@@ -1,0 +1,265 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.ReadOverlay;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.RedoArea;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Finishes the atomic writes that a crash has cut off, when an array starts and nobody else uses
+ * it. If a program unaware of them has had the array since, it may have written newer data there,
+ * and data of its own in their area. Then nothing is written, and a write that is only partly in
+ * place is reported.
+ */
+public final class RedoReplay {
+  private final RedoReservation redo;
+  private final ArrayData data;
+  private final ArrayOptions options;
+  private final ClusterPort cluster;
+  private final List<String> notices = new ArrayList<>();
+
+  /** Those that cannot be finished as nothing may be written. */
+  private final List<CutOffWrite> cutOff = new ArrayList<>();
+
+  public RedoReplay(
+      RedoReservation redo, ArrayOptions options, ClusterPort cluster, ArrayData data) {
+    this.redo = redo;
+    this.data = data;
+    this.options = options;
+    this.cluster = cluster;
+  }
+
+  /** What people should know. */
+  public List<String> notices() {
+    return notices;
+  }
+
+  /** What readers are to see in place of what is there. */
+  public List<CutOffWrite> cutOff() {
+    return cutOff;
+  }
+
+  /**
+   * Finishes them.
+   *
+   * @param kept whether the superblocks say that they count
+   */
+  public void run(boolean kept) throws IOException {
+    if (!cluster.otherSlots().isEmpty()) {
+      if (kept) {
+        join();
+      }
+    } else if (kept) {
+      goOn();
+    } else {
+      takeUp();
+    }
+  }
+
+  /** Other nodes have the array in use, and look after what dead ones leave. */
+  private void join() throws IOException {
+    redo.hide(
+        redo.find()
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "the end of the array is reserved for atomic writes, but the label"
+                        + " of that area cannot be found")));
+    redo.use();
+  }
+
+  private void goOn() throws IOException {
+    cluster.redo(ClusterPort.RedoUse.KEPT);
+    Optional<RedoArea> area = find();
+    if (area.isPresent()) {
+      redo.hide(area.get());
+      for (int number = 0; number < area.get().places(); number++) {
+        settle(redo.place(area.get(), number));
+      }
+    }
+    if (options.readOnly()) {
+      return;
+    }
+    if (area.isPresent() && isReady(area.get())) {
+      redo.use();
+    } else {
+      redo.keep(false);
+    }
+  }
+
+  private Optional<RedoArea> find() throws IOException {
+    try {
+      return redo.find();
+    } catch (DeviceException e) {
+      giveUp(e);
+      return Optional.empty();
+    }
+  }
+
+  private void settle(RedoPlace place) throws IOException {
+    try {
+      if (options.readOnly()) {
+        place.read((offset, written) -> cutOff.add(CutOffWrite.of(offset, written)));
+      } else {
+        place.readForAll(this::finish);
+      }
+    } catch (DeviceException e) {
+      giveUp(e);
+    }
+  }
+
+  /** What cannot be read may be a write that is there in part. */
+  private void giveUp(DeviceException cause) throws IOException {
+    if (cause.failure() != IoFailure.MEDIUM) {
+      throw cause;
+    }
+    if (!options.force()) {
+      throw ArrayException.failed(
+              ("an atomic write may have been interrupted, and its redo record cannot be read:"
+                      + " %s; try again with all members connected and readable. Otherwise, --force"
+                      + " discards the write, which may leave its blocks partly old and partly new")
+                  .formatted(cause.getMessage()),
+              cause)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+    notices.add("an atomic write may have been cut off, and cannot be read: " + cause.getMessage());
+  }
+
+  /** Whether it can be used; if not, clients have it, as they do on nodes that join later. */
+  private boolean isReady(RedoArea area) throws IOException {
+    boolean ready = areCleared(area) && isLargeEnough(area);
+    if (!ready) {
+      redo.show();
+    }
+    return ready;
+  }
+
+  private boolean isLargeEnough(RedoArea area) {
+    boolean enough = area.places() >= redo.placesNeeded();
+    if (!enough) {
+      notices.add(
+          "atomic writes are off, because their redo area was created for fewer nodes;"
+              + " ordinary writes still work. To create a larger area, first move any data away"
+              + " from the end of the array, where it would be lost; then run mirrorctl target"
+              + " unmap, and target map with --atomic --force");
+    }
+    return enough;
+  }
+
+  /** A member that was not asked may hold one. If it stays, nothing in the area may count. */
+  private boolean areCleared(RedoArea area) throws IOException {
+    try {
+      for (int number = 0; number < area.places(); number++) {
+        redo.place(area, number).clear();
+      }
+      return true;
+    } catch (DeviceException e) {
+      notices.add(
+          "there are no atomic writes, because I/O to the redo area failed: " + e.getMessage());
+      return false;
+    }
+  }
+
+  /**
+   * Another program has had the array, and its end was data like the rest. If nothing is there it
+   * is taken again, else clients have it.
+   */
+  private void takeUp() throws IOException {
+    Optional<RedoArea> empty;
+    try {
+      empty = redo.find();
+      if (empty.isPresent() && !redo.isEmpty(empty.get())) {
+        notices.add(
+            "atomic writes are off, because another program may have data at the end of the"
+                + " array; ordinary writes still work. To enable atomic writes, first move that"
+                + " data, which would be lost; then run mirrorctl target unmap, and target map"
+                + " with --atomic --force");
+        for (int number = 0; number < empty.get().places(); number++) {
+          redo.place(empty.get(), number).read(this::leave);
+        }
+        empty = Optional.empty();
+      }
+    } catch (DeviceException e) {
+      return; // nothing there is needed for a start
+    }
+    if (empty.isPresent() && cluster.ordersRequests()) {
+      redo.hide(empty.get());
+      if (!options.readOnly()) {
+        redo.keep(isReady(empty.get()));
+      }
+    }
+  }
+
+  private void finish(long offset, ByteBuffer written) throws IOException {
+    try {
+      data.goOnWriting(offset, written);
+    } catch (DeviceException e) {
+      if (!options.force()) {
+        throw ArrayException.failed(
+                ("an atomic write of %d bytes at byte %d was interrupted and cannot be finished:"
+                        + " %s; fix the disk error and try again. Otherwise, --force discards the write,"
+                        + " which may leave its blocks partly old and partly new")
+                    .formatted(written.remaining(), offset, e.getMessage()),
+                e)
+            .withRemedy(ArrayException.Remedy.OPERATOR);
+      }
+      tell(offset, written, "could not be finished: " + e.getMessage());
+    }
+  }
+
+  /** What is there stays. */
+  private void leave(long offset, ByteBuffer written) throws IOException {
+    ByteBuffer now = data.readHeld(offset, written.remaining());
+    int same = 0;
+    for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
+      ByteBuffer sector = written.slice(at, SectorRange.SECTOR_BYTES);
+      same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
+    }
+    if (same > 0 && same < written.remaining()) {
+      tell(offset, written, "another program has used the array since");
+    }
+  }
+
+  private void tell(long offset, ByteBuffer written, String why) {
+    notices.add(
+        "an atomic write was cut off, and %s; of the %d bytes at byte %d some may be new and some old"
+            .formatted(why, written.remaining(), offset));
+  }
+
+  /**
+   * An atomic write that is in place in part, in an array that nobody may write to.
+   *
+   * @param data all of it
+   */
+  public record CutOffWrite(long offset, ByteBuffer data) implements ReadOverlay {
+
+    static CutOffWrite of(long offset, ByteBuffer written) {
+      ByteBuffer copy = ByteBuffer.allocate(written.remaining());
+      return new CutOffWrite(offset, copy.put(written.duplicate()).flip());
+    }
+
+    /**
+     * Puts it over what was read.
+     *
+     * @param read from this place in the array, from its position to its limit
+     */
+    @Override
+    public void showIn(long at, ByteBuffer read) {
+      long from = Math.max(at, offset);
+      long end = Math.min(at + read.remaining(), offset + data.limit());
+      if (from < end) {
+        read.put(
+            read.position() + (int) (from - at), data, (int) (from - offset), (int) (end - from));
+      }
+    }
+  }
+}

@@ -1,0 +1,307 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayRedo;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.RedoArea;
+import io.mirrorctl.core.format.RedoCodec;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.UUID;
+
+/**
+ * Whether an array has a {@link RedoArea}, which is the end of it and hidden from clients.
+ *
+ * <p>Its content is valid as long as the superblocks say that their writer keeps the area. Every
+ * program writes them before it writes data, so no program unaware of the area has written anything
+ * then.
+ */
+public final class RedoReservation {
+  private static final System.Logger LOG = System.getLogger(RedoReservation.class.getName());
+
+  /** Of one write: 256 blocks of 4096 bytes. */
+  static final int MOST_BYTES = 1 << 20;
+
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final WriteIntentBitmap bitmap;
+  private final Superblocks superblocks;
+  private final ArrayData data;
+  private final ClusterPort cluster;
+  private final UUID uuid;
+  private volatile Optional<RedoArea> area = Optional.empty();
+
+  /** Whether what is written there counts. */
+  private volatile boolean usable;
+
+  public RedoReservation(
+      ArrayAccess access,
+      UUID uuid,
+      BitmapKind kind,
+      MemberChanges members,
+      RangeLock ranges,
+      WriteIntentBitmap bitmap,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      ArrayData data) {
+    this.access = access;
+    this.kind = kind;
+    this.members = members;
+    this.ranges = ranges;
+    this.bitmap = bitmap;
+    this.superblocks = superblocks;
+    this.data = data;
+    this.cluster = cluster;
+    this.uuid = uuid;
+  }
+
+  /** Where atomic writes are kept; empty if there are none. */
+  Optional<RedoArea> area() {
+    return usable ? area : Optional.empty();
+  }
+
+  /** Implements {@link ArrayRedo#isThere}. */
+  public boolean isThere() {
+    return area.isPresent();
+  }
+
+  /** What clients do not see of the array, whether or not atomic writes are possible. */
+  Optional<RedoArea> hidden() {
+    return area;
+  }
+
+  /** Refuses what would move the end of the array. */
+  public void checkNone() throws ArrayException {
+    if (area.isPresent()) {
+      throw ArrayException.failed(
+          "the end of the array is reserved for the atomic writes of a LUN; release it"
+              + " with mirrorctl target unmap IQN LUN; if the array is no longer a LUN, first"
+              + " map it again with mirrorctl target map IQN ARRAY");
+    }
+  }
+
+  RedoPlace place(RedoArea where, int number) {
+    return new RedoPlace(data, where, number, uuid);
+  }
+
+  /** The area that the array's data says it has. */
+  Optional<RedoArea> find() throws IOException {
+    long at = RedoArea.labelAt(data.wholeBytes());
+    return at <= 0
+        ? Optional.empty()
+        : RedoCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
+  }
+
+  /** It is no data of anybody, and clients do not see it from now on. */
+  void hide(RedoArea found) {
+    area = Optional.of(found);
+    data.endAt(found.start());
+  }
+
+  /** Clients have all of the array again. */
+  void show() {
+    area = Optional.empty();
+    data.endWithMembers();
+  }
+
+  /** One for each node that can have the array in use. */
+  int placesNeeded() {
+    return kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : 1;
+  }
+
+  /**
+   * Whether what lies there counts from now on, in the superblocks too when this returns.
+   *
+   * @throws IOException among others if it is to count, and other nodes have the array in use
+   */
+  void keep(boolean value) throws IOException {
+    usable = false;
+    if (value) {
+      cluster.redo(ClusterPort.RedoUse.KEPT);
+    }
+    superblocks.keepsRedo(value);
+    members.change(set -> set);
+    if (value) {
+      use();
+    } else {
+      cluster.redo(ClusterPort.RedoUse.NONE);
+    }
+  }
+
+  /** What lies there counts already. */
+  void use() {
+    usable = cluster.ordersRequests();
+  }
+
+  /** What lies there counts, and is for the next start: nobody writes there until then. */
+  void leave() {
+    usable = false;
+  }
+
+  /**
+   * To be called when no client writes any more. An area of zeroes is seen to be nobody's data,
+   * also after another program has had the array.
+   */
+  public void tidy() {
+    boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;
+    if (usable && isLast) {
+      try {
+        fillWithZeroes(area.orElseThrow());
+      } catch (IOException e) {
+        LOG.log(
+            Level.INFO,
+            "{0}: cannot erase the records of old atomic writes: {1}",
+            access.name(),
+            e.getMessage());
+      }
+    }
+  }
+
+  private void fillWithZeroes(RedoArea where) throws IOException {
+    ByteBuffer zeroes = ByteBuffer.allocate(where.mostBytes());
+    for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
+      zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
+      data.goOnWriting(at, zeroes);
+    }
+  }
+
+  /** Implements {@link ArrayRedo#create}. */
+  public void create(boolean force) throws IOException {
+    create(force, MOST_BYTES);
+  }
+
+  public void create(boolean force, int mostBytes) throws IOException {
+    access.checkWritable();
+    if (usable) {
+      return;
+    }
+    if (area.isPresent()) {
+      throw ArrayException.failed("its atomic writes have failed; stop it and assemble it again");
+    }
+    if (!cluster.ordersRequests()) {
+      throw ArrayException.failed(
+          "several nodes can use the array, and their writes are not serialized; stop"
+              + " it on all nodes, and assemble it with --coherent");
+    }
+    int places = placesNeeded();
+    long bytes = data.wholeBytes();
+    long start = RedoArea.startIn(bytes, places, mostBytes);
+    if (start <= 0) {
+      throw ArrayException.failed(
+          "the array has %d bytes, too few for atomic writes".formatted(bytes));
+    }
+    boolean made = false;
+    try {
+      cluster.redo(ClusterPort.RedoUse.CHANGING);
+      make(new RedoArea(start, places, mostBytes), force);
+      made = true;
+    } finally {
+      if (!made) {
+        cluster.redo(ClusterPort.RedoUse.NONE);
+      }
+    }
+    keep(true); // even if that fails, nodes unaware of the area cannot join
+    if (data.wholeBytes() != bytes) { // from here on it cannot change
+      erase();
+      throw ArrayException.failed("the size of the array has changed meanwhile; try again");
+    }
+  }
+
+  private void make(RedoArea made, boolean force) throws IOException {
+    long start = made.start();
+    try (var _ = ranges.acquire(behind(start))) {
+      if (!force) {
+        OptionalLong used = firstData(made.start(), made.end());
+        if (used.isPresent()) {
+          throw ArrayException.refused(
+              ("atomic writes take the last %d bytes of the array, and there is data at byte"
+                      + " %d; map the array without --atomic, or move that data first: --force"
+                      + " overwrites it, and the data in that area is lost")
+                  .formatted(made.end() - start, used.getAsLong()));
+        }
+      }
+      boolean done = false;
+      data.endAt(start);
+      try {
+        for (int number = 0; number < made.places(); number++) {
+          place(made, number).clear();
+        }
+        label(made, true);
+        area = Optional.of(made);
+        done = true;
+      } finally {
+        if (!done) {
+          data.endWithMembers();
+        }
+      }
+    }
+  }
+
+  private static SectorRange behind(long offset) {
+    return new SectorRange(offset / SectorRange.SECTOR_BYTES, Long.MAX_VALUE);
+  }
+
+  /** Whether nothing is there but the label. */
+  boolean isEmpty(RedoArea where) throws IOException {
+    return firstData(where.start(), where.label()).isEmpty();
+  }
+
+  /** The block of the first byte that is not zero. */
+  private OptionalLong firstData(long from, long to) throws IOException {
+    for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
+      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoPlace.ZEROES)) {
+        return OptionalLong.of(at);
+      }
+    }
+    return OptionalLong.empty();
+  }
+
+  private void label(RedoArea where, boolean isThere) throws IOException {
+    ByteBuffer label = ByteBuffer.allocate(RedoArea.BLOCK_BYTES);
+    if (isThere) {
+      RedoCodec.encodeInto(label, where, uuid);
+    }
+    data.goOnWriting(where.label(), label);
+  }
+
+  /** Implements {@link ArrayRedo#erase}. */
+  public void erase() throws IOException {
+    if (area.isEmpty() || access.isReadOnly()) {
+      return;
+    }
+    RedoArea gone = area.get();
+    boolean erased = false;
+    try {
+      cluster.redo(ClusterPort.RedoUse.CHANGING);
+      erase(gone);
+      erased = true;
+    } finally {
+      if (!erased) {
+        cluster.redo(ClusterPort.RedoUse.KEPT);
+      }
+    }
+    keep(false);
+  }
+
+  private void erase(RedoArea gone) throws IOException {
+    try (var _ = ranges.acquire(behind(gone.start()))) {
+      usable = false;
+      fillWithZeroes(gone);
+      label(gone, false); // last: until then there is an area
+      show();
+    }
+  }
+}

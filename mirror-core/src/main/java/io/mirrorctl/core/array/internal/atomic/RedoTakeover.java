@@ -1,0 +1,79 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.RedoArea;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * Finishes the atomic writes of dead nodes in an array that others use. Until that is done nobody
+ * is let in where they wrote; so it waits for nobody, but fails and is tried again.
+ */
+public final class RedoTakeover {
+  private final RangeLock ranges;
+  private final SuspendList suspended;
+  private final RedoReservation redo;
+  private final ArrayData data;
+
+  public RedoTakeover(
+      RedoReservation redo, RangeLock ranges, SuspendList suspended, ArrayData data) {
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.redo = redo;
+    this.data = data;
+  }
+
+  /** See {@link ArrayControl#finishWrite}. */
+  public void finish(int slot, Set<Integer> gone) throws IOException {
+    Optional<RedoArea> area = redo.hidden();
+    if (area.isEmpty()) {
+      return;
+    }
+    gone.forEach(one -> suspended.suspend(one, List.of()));
+    try {
+      finish(redo.place(area.get(), slot));
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      throw ArrayException.failed(
+              ("an atomic write of a dead node cannot be finished: %s; fix the disk error if"
+                      + " possible. Otherwise, stop the array on all nodes and assemble it on one with"
+                      + " --force, which discards the write and may leave its blocks partly old and"
+                      + " partly new")
+                  .formatted(e.getMessage()),
+              e)
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+  }
+
+  private void finish(RedoPlace place) throws IOException {
+    SectorRange target = place.target();
+    checkNotCopied(place.range());
+    checkNotCopied(target);
+    try (var _ = ranges.acquire(place.range(), target)) {
+      place.readForAll(data::goOnWriting);
+      place.clear();
+    }
+  }
+
+  /** A node that copies there may need the token to continue, and the caller holds it. */
+  private void checkNotCopied(SectorRange range) throws DeviceException {
+    for (List<SectorRange> windows : suspended.windows().values()) {
+      if (windows.stream().anyMatch(range::overlaps)) {
+        throw new DeviceException(
+            IoFailure.BUSY,
+            "an atomic write cannot be completed while another node is copying that range");
+      }
+    }
+  }
+}

@@ -1,0 +1,610 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.MOST_VALUES;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Checksums.Status;
+import io.mirrorctl.core.array.Checksums.Verify;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.integrity.Verifier.WrongData;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.CommandLock;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.BitSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Consumer;
+import java.util.stream.IntStream;
+
+/**
+ * Whether an array has checksums, which show which member is right where members differ:
+ * docs/protocols/checksums.md.
+ *
+ * <p>A label after the array's data says that it is to have them. They count as long as the
+ * superblocks of all in-sync members say that their writer keeps them. Linux and earlier releases
+ * write superblocks before they write data, so checksums are void after them, and are made anew.
+ *
+ * <p>Threading: any thread. Checksums are turned on and off under the permit to copy and a lock on
+ * the whole array. Other nodes {@linkplain #follow follow} while their I/O is held.
+ */
+public final class ArrayChecksums implements ChecksumControl {
+  private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
+
+  private final ArrayAccess access;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final RangeLock ranges;
+  private final SyncGate syncGate;
+  private final CommandLock commands;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final Consumer<ArrayEvent> events;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final KeptChecksumsFactory factory;
+  private final Superblocks superblocks;
+  private final WrongData wrongData;
+  private final DamageLog damage;
+  private final Reconciler reconciler;
+  private final ChecksumWork work;
+  private volatile Optional<KeptChecksums> kept = Optional.empty();
+  private volatile Verify verify = Verify.CACHED;
+
+  /** Whether another node has proposed a change, so that the label has to be read again. */
+  private volatile boolean labelMayChange;
+
+  public ArrayChecksums(
+      ArrayAccess access,
+      UUID uuid,
+      BitmapKind kind,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      SyncGate syncGate,
+      CommandLock commands,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      Superblocks superblocks,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
+      DamageStorage damageStorage,
+      KeptChecksumsFactory factory) {
+    this.access = access;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.members = members;
+    this.gate = gate;
+    this.ranges = ranges;
+    this.syncGate = syncGate;
+    this.commands = commands;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.events = events;
+    this.cluster = cluster;
+    this.env = env;
+    this.factory = factory;
+    this.superblocks = superblocks;
+    this.damage =
+        new DamageLog(
+            damageStorage,
+            cluster,
+            access.isReadOnly(),
+            () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
+            env);
+    this.reconciler = new Reconciler(bitmap, damage, cluster.isShared());
+    this.wrongData = new WrongData(access.name(), events, env.ticker(), damage);
+    this.work = new ChecksumWork(bitmap, cluster, this);
+  }
+
+  public Optional<KeptChecksums> kept() {
+    return kept;
+  }
+
+  public DamageLog damage() {
+    return damage;
+  }
+
+  public Reconciler reconciler() {
+    return reconciler;
+  }
+
+  public WrongData wrongData() {
+    return wrongData;
+  }
+
+  boolean verifiesAll() {
+    return verify == Verify.ALL;
+  }
+
+  /** Implements {@link Checksums#work}. */
+  public ChecksumWork work() {
+    return work;
+  }
+
+  /** Implements {@link Checksums#status}. */
+  public Optional<Status> status() {
+    return kept.map(on ->
+        new Status(
+            on.coverage().coveredBytes(), verify, wrongData.byDisk(), wrongData.unresolved()));
+  }
+
+  /** Implements {@link Checksums#hasMarks}. */
+  public boolean hasMarks() {
+    return kept.filter(on -> on.table().hasMarks()).isPresent();
+  }
+
+  private int slots() {
+    return bitmap.header().slots();
+  }
+
+  private List<Integer> otherSlots() {
+    return IntStream.range(0, slots()).filter(s -> s != cluster.slot()).boxed().toList();
+  }
+
+  private Optional<Label> findLabel() {
+    return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
+  }
+
+  private KeptChecksums keep(ChecksumArea area) {
+    return factory.create(area, wrongData);
+  }
+
+  /**
+   * Looks for the label when the array is assembled, before any superblock is written.
+   *
+   * @param count whether the superblocks say that the checksums were kept
+   * @return the label, for {@link #begin}
+   */
+  public Optional<Label> find(boolean count) throws IOException {
+    boolean mayBeWritten = access.isReadOnly() && kind == BitmapKind.CLUSTERED;
+    Optional<Label> label =
+        kind == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
+    if (count && label.isEmpty() && !cluster.otherSlots().isEmpty()) {
+      throw ArrayException.failed(
+          "other nodes keep checksums of the array, and no disk has a readable label of them; stop"
+              + " it on all nodes, and assemble it again");
+    }
+    Optional<Label> counting = label.filter(_ -> count);
+    cluster.keepsChecksums(counting.isPresent());
+    superblocks.keepsChecksums(counting.map(Label::area));
+    return label;
+  }
+
+  /**
+   * Takes the checksums into use, before any data is written.
+   *
+   * @return what people should know
+   */
+  public List<String> begin(Optional<Label> label, boolean count) throws IOException {
+    // Linux clears the bit behind count, and the label is lost if mdadm resizes the array.
+    boolean expected = count || superblocks.areChecksumsPending();
+    superblocks.checksumsPending(false);
+    boolean isAlone = cluster.otherSlots().isEmpty();
+    if (label.isPresent() && count) {
+      verify = verifyOf(label.get());
+      load(keep(label.get().area()), isAlone);
+      return List.of();
+    }
+    if (access.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
+      return List.of();
+    }
+    String reason = label.isPresent() ? renew(label.get()) : explainMissingLabel(count);
+    events.accept(new ArrayEvent.ChecksumsVoid(reason));
+    return List.of(reason);
+  }
+
+  private String explainMissingLabel(boolean wereMaintained) {
+    if (kind == BitmapKind.NONE) {
+      return "checksums are off, because another program removed the write-intent bitmap; after mirrorctl grow %s --bitmap internal, %s"
+          .formatted(access.name(), howToTurnOn());
+    }
+    return wereMaintained
+        ? "checksums are off, as no disk has a readable label of them; " + howToTurnOn()
+        : "checksums are off, because another program resized or changed the array, or a resize was interrupted; "
+            + howToTurnOn();
+  }
+
+  private void load(KeptChecksums on, boolean isAlone) throws IOException {
+    List<Integer> adopted = isAlone ? otherSlots() : List.of();
+    on.keeper().load(cluster.slot());
+    for (int slot : adopted) {
+      on.keeper().load(slot);
+    }
+    if (!access.isReadOnly()) {
+      on.keeper().replace(adopted);
+      if (isAlone) {
+        on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+      }
+    }
+    for (int index = 0; !isAlone && index < on.area().markBlocks(); index++) {
+      on.coverage().pollMarks();
+    }
+    kept = Optional.of(on);
+  }
+
+  /** A disk that was away or a spare when they were turned off does not bring them back. */
+  private String renew(Label label) throws IOException {
+    String why = "another program, or an earlier release, has used the array";
+    if (ChecksumStorage.labels(uuid, slots(), members.current()).size()
+        < members.current().inSync().size()) {
+      keep(label.area()).storage().writeLabel(Optional.empty());
+      return "checksums are off, as only some disks had them; " + howToTurnOn();
+    }
+    try {
+      checkRoom(label.area());
+      cluster.keepsChecksums(true);
+      enable(label.area(), verifyOf(label));
+      return "checksums are made anew, as " + why;
+    } catch (ArrayException e) {
+      return "checksums are off, as %s and they cannot be made anew: %s; %s"
+          .formatted(why, e.getMessage(), howToTurnOn());
+    }
+  }
+
+  private String howToTurnOn() {
+    return "mirrorctl grow %s --checksums on starts them again".formatted(access.name());
+  }
+
+  /** Implements {@link Checksums#turnOn}. */
+  public void turnOn(Verify reads) throws IOException {
+    turnOn(reads, MOST_VALUES);
+  }
+
+  /** Implements {@link Checksums#turnOn}. */
+  public void turnOn(Verify reads, int valuesPerPage) throws IOException {
+    alone(() -> {
+      checkOn(valuesPerPage);
+      if (kept.isPresent()) {
+        KeptChecksums on = kept.get();
+        cluster.changeChecksums(
+            0,
+            () -> {
+              on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
+              verify = reads;
+              if (cluster.isShared()) {
+                members.change(set -> set); // The other nodes read the label during a change.
+              }
+            });
+      } else {
+        start(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
+      }
+    });
+    work.wake();
+  }
+
+  /** Implements {@link Checksums#checkOn}. */
+  public void checkOn() throws IOException {
+    checkOn(MOST_VALUES);
+  }
+
+  private void checkOn(int valuesPerPage) throws IOException {
+    access.checkWritable();
+    if (kind == BitmapKind.NONE) {
+      throw ArrayException.failed(
+          "checksums need a write-intent bitmap; mirrorctl grow %s --bitmap internal adds one"
+              .formatted(access.name()));
+    }
+
+    if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
+      throw ArrayException.failed("checksums need an array of 4K to 1000T");
+    }
+    if (kept.isEmpty()) {
+      checkRoom(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
+    }
+  }
+
+  private long arrayBytes() {
+    return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
+  }
+
+  private void checkRoom(ChecksumArea area) throws IOException {
+    for (Leg leg : members.current().legs()) {
+      long room = leg.isFaulty() ? area.end() : leg.member().measure() * SectorRange.SECTOR_BYTES;
+      if (room < area.end()) {
+        throw ArrayException.failed(
+            ("checksums need %dK after the array's data on each disk, and %s has %dK; enlarge"
+                    + " it by at least %dK, or use larger disks. Alternatively, shrink the file system first, because data beyond"
+                    + " the new size is lost, and then run mirrorctl grow %s --size %dK --force")
+                .formatted(
+                    (area.end() - area.arrayBytes()) >> 10,
+                    leg.member(),
+                    (room - area.arrayBytes()) >> 10,
+                    Math.ceilDiv(area.end() - room, 1024),
+                    access.name(),
+                    ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
+      }
+    }
+  }
+
+  /** All pages are marked durably before the superblocks say that the others count. */
+  private void start(ChecksumArea area, Verify reads) throws IOException {
+    cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
+  }
+
+  private void enable(ChecksumArea area, Verify reads) throws IOException {
+    KeptChecksums on = keep(area);
+    on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
+    on.keeper().replace(otherSlots());
+    on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+    try (var _ = ranges.acquire(EVERYTHING)) {
+      verify = reads;
+      kept = Optional.of(on);
+    }
+    superblocks.keepsChecksums(Optional.of(area));
+    members.change(set -> set);
+  }
+
+  /** Implements {@link Checksums#turnOff}. */
+  public void turnOff() throws IOException {
+    access.checkWritable();
+    alone(this::end);
+  }
+
+  /** Writes are marked until no superblock says that checksums count. */
+  private void end() throws IOException {
+    Optional<ChecksumArea> area =
+        kept.map(KeptChecksums::area).or(() -> findLabel().map(Label::area));
+    if (area.isPresent()) {
+      cluster.changeChecksums(0, () -> disable(area.get()));
+    }
+  }
+
+  private void disable(ChecksumArea area) throws IOException {
+    try {
+      superblocks.keepsChecksums(Optional.empty());
+      members.change(set -> set);
+      Optional<KeptChecksums> was = kept;
+      try (var _ = ranges.acquire(EVERYTHING)) {
+        kept = Optional.empty();
+      }
+      gate.hold();
+      was.ifPresent(on -> on.storage().close());
+      gate.resume();
+      keep(area).storage().writeLabel(Optional.empty());
+    } finally {
+      superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+    }
+  }
+
+  /** Runs it while nothing is copied, and no disk comes or goes by an operator's word. */
+  private void alone(IoTask change) throws IOException {
+    commands.run(() ->
+        syncGate.whileNobodyCopies(() -> {
+          cluster.exclusively(() -> {}); // This completes a change that a dead node had begun.
+          change.run();
+        }));
+  }
+
+  /**
+   * Grows the array and moves its checksums, if it has any. The caller holds the permit to copy.
+   */
+  public void whileGrowing(long sectors, IoTask grow) throws IOException {
+    KeptChecksums on = kept.orElse(null);
+    if (on == null) {
+      grow.run();
+      return;
+    }
+    ChecksumArea before = on.area();
+    ChecksumArea next = before.resized(sectors * SectorRange.SECTOR_BYTES);
+    long needed = next.end() / SectorRange.SECTOR_BYTES;
+    // A refusal must come before the copying, which may overwrite the old pages.
+    cluster.changeChecksums(needed, () -> {});
+    if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
+      throw ArrayException.failed(
+          "another node has changed the size or the checksums meanwhile; try again");
+    }
+    var move =
+        new ChecksumMove(
+            on, env.io(), members, writes, uuid, cluster.slot(), new Label(next, verifiesAll()));
+    on.keeper().freeze(true);
+    try {
+      move.copyPages();
+      superblocks.resizeListener(Optional.of(move));
+      cluster.changeChecksums(needed, grow::run);
+    } finally {
+      superblocks.resizeListener(Optional.empty());
+      if (move.overlaps() && !on.area().equals(next)) {
+        forget(SectorRange.coveringBytes(0, arrayBytes()));
+      }
+      on.keeper().freeze(false);
+      work.wake();
+    }
+  }
+
+  /**
+   * Shrinks the array. The new area lies in what is client data until the size has changed, so all
+   * checksums are computed again. A crash in between leaves them off, which the next assembly
+   * reports.
+   */
+  public void whileShrinking(IoTask resize) throws IOException {
+
+    ChecksumArea before = kept.orElseThrow().area();
+    superblocks.checksumsPending(true);
+    try {
+      turnOff();
+      // If both steps fail, the exception of the resize is thrown, with the other one suppressed.
+      try (Closeable _ = () -> turnOn(verify, before.valuesPerPage())) {
+        resize.run();
+      }
+    } finally {
+      superblocks.checksumsPending(false);
+    }
+  }
+
+  /** Sectors of the largest array that fits into so many, with its checksums if it has some. */
+  public long largestArray(long roomSectors) {
+    return kept.map(KeptChecksums::area)
+        .map(area ->
+            ChecksumArea.largestArray(
+                    roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
+                / SectorRange.SECTOR_BYTES)
+        .orElse(roomSectors);
+  }
+
+  /** Sectors that a member needs for the array and its checksums. */
+  public long neededSectors() {
+    return kept.map(on -> on.area().end() / SectorRange.SECTOR_BYTES)
+        .orElse(members.current().sizeSectors());
+  }
+
+  /** Refuses a change of the bitmap, on whose slots the area depends. */
+  public void checkNone() throws ArrayException {
+    if (kept.isPresent()) {
+      throw ArrayException.failed(
+          "the checksums depend on this bitmap; mirrorctl grow %s --checksums off comes first"
+              .formatted(access.name()));
+    }
+  }
+
+  private static Verify verifyOf(Label label) {
+    return label.verifiesAll() ? Verify.ALL : Verify.CACHED;
+  }
+
+  @Override
+  public int slot() {
+    return cluster.slot();
+  }
+
+  @Override
+  public boolean isEnabled() {
+    return kept.isPresent();
+  }
+
+  @Override
+  public BitSet writtenBlocks(long first, int count) {
+    var all = new BitSet();
+    all.set(0, count);
+    return kept.filter(on -> first < on.area().blocks())
+        .map(on -> on.lookup().writtenBlocks(first, count))
+        .orElse(all);
+  }
+
+  @Override
+  public OptionalInt prepareChange(long neededSectors) throws IOException {
+    labelMayChange = true;
+    for (Leg leg : members.current().notFaulty()) {
+      if (neededSectors > 0 && leg.member().measure() < neededSectors) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    return OptionalInt.empty();
+  }
+
+  /**
+   * Adopts the state in superblocks that another node has written. I/O is held.
+   *
+   * @param enabled whether they say that checksums are maintained
+   */
+  public void follow(boolean enabled, MemberSet next) throws IOException {
+    if (!enabled) {
+      kept.ifPresent(on -> on.storage().close());
+      kept = Optional.empty();
+    } else if (kept.isEmpty() || labelMayChange) {
+      Optional<Label> label =
+          members.commits().reading(() -> ChecksumStorage.labels(uuid, slots(), next)).stream()
+              .findFirst();
+      label.ifPresent(one -> verify = verifyOf(one));
+      if (kept.isEmpty()) {
+        beginMarking(
+            label
+                .orElseThrow(() ->
+                    ArrayException.failed(
+                        "another node has turned checksums on, but this node cannot read their label"))
+                .area());
+      }
+    }
+    labelMayChange = false;
+    long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;
+    kept.filter(on -> on.area().arrayBytes() < bytes)
+        .ifPresent(on -> {
+          int firstNewPage = on.area().pageOf(on.area().blocks());
+          on.table().grow(on.area().resized(bytes), false);
+          on.coverage().markedByPeer(firstNewPage);
+        });
+    superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+  }
+
+  private void beginMarking(ChecksumArea area) {
+    KeptChecksums on = keep(area);
+    on.coverage().markedByPeer(0);
+    kept = Optional.of(on);
+    // Writes that wait at the gate were prepared without checksums.
+    ranges.inUse().forEach(on.table()::invalidate);
+  }
+
+  /** Takes over the marks of a slot whose node can write no more. */
+  public void adopt(int slot) throws IOException {
+    KeptChecksums on = kept.orElse(null);
+    if (on != null) {
+      on.keeper().load(slot);
+      on.keeper().replace(List.of(slot));
+      recoverFromMove(on);
+    }
+  }
+
+  /**
+   * The node may have died in a {@link ChecksumMove} that overwrote pages and the marks of unused
+   * slots.
+   */
+  private void recoverFromMove(KeptChecksums on) throws IOException {
+    Set<Integer> inUse = cluster.otherSlots();
+    for (int unused : otherSlots()) {
+      if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
+        on.keeper().load(unused);
+        on.keeper().replace(List.of(unused));
+      }
+    }
+    on.coverage().rescan();
+  }
+
+  /** As {@link ChecksumKeeper#copyFrom}; the label comes last. */
+  public int copyFrom(int page) throws IOException {
+    KeptChecksums on = kept.orElse(null);
+    if (on == null) {
+      return -1;
+    }
+    int next = on.keeper().copyFrom(page);
+    if (next < 0) {
+      on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+    }
+    return next;
+  }
+
+  /** To be called before the flush after which bits are cleared. */
+  public void writeMarks() throws IOException {
+    KeptChecksums on = kept.orElse(null);
+    if (on != null) {
+      on.keeper().writeMarks();
+    }
+  }
+
+  /** The data of a range may have changed without a note. */
+  public void forget(SectorRange range) {
+    kept.ifPresent(on -> on.table().forget(range));
+  }
+}

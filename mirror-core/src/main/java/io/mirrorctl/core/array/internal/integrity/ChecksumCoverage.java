@@ -1,0 +1,128 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.ReadHints;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.util.BitSet;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * Tracks how much of an array has checksums. It polls the marks of other nodes, and scans the
+ * stored pages once for blocks without a value, which filling then computes. Such blocks are left
+ * by earlier releases after partial writes, and by pages that are damaged on all members.
+ *
+ * <p>Threading: one thread polls and scans; any thread may call the other methods.
+ */
+final class ChecksumCoverage {
+  /** The number of pages stored by other nodes that one scan step reads. */
+  private static final int MAX_REREADS = 64;
+
+  private final int ownSlot;
+  private final ChecksumTable table;
+  private final ChecksumStorage storage;
+  private final ReadHints hints;
+
+  /** The pages that other nodes had marked at the last poll; guarded by this. */
+  private final BitSet peerMarks = new BitSet();
+
+  /** The pages that other nodes have stored since this node last counted their values. */
+  private final BitSet changed = new BitSet();
+
+  private final AtomicBoolean rescanRequested = new AtomicBoolean();
+  private int nextMarkBlock;
+  private int nextPage;
+
+  ChecksumCoverage(int ownSlot, ChecksumTable table, ChecksumStorage storage, ReadHints hints) {
+    this.ownSlot = ownSlot;
+    this.table = table;
+    this.storage = storage;
+    this.hints = hints;
+  }
+
+  /** Reads the next block of the other nodes' marks. */
+  void pollMarks() throws IOException {
+    nextMarkBlock %= table.area().markBlocks();
+    pollMarks(nextMarkBlock++);
+  }
+
+  private void pollMarks(int index) throws IOException {
+    var marks = new BitSet();
+    for (int slot = 0; slot < table.area().slots(); slot++) {
+      if (slot != ownSlot) {
+        marks.or(storage.readMarks(slot, index));
+      }
+    }
+    int first = index * MARKS_PER_BLOCK;
+    synchronized (this) {
+      BitSet removed = peerMarks.get(first, first + MARKS_PER_BLOCK);
+      removed.andNot(marks);
+      removed.stream()
+          .map(mark -> first + mark)
+          .forEach(page -> {
+            peerMarks.clear(page);
+            changed.set(page);
+            hints.evict(page);
+          });
+      marks.stream().forEach(mark -> peerMarks.set(first + mark));
+    }
+  }
+
+  /** Records that another node has marked all pages from this one on. */
+  synchronized void markedByPeer(int firstPage) {
+    peerMarks.set(firstPage, table.area().pages());
+  }
+
+  private synchronized boolean isMarkedByPeer(int page) {
+    return peerMarks.get(page);
+  }
+
+  /** Restarts the scan at the first page. */
+  void rescan() {
+    rescanRequested.set(true);
+  }
+
+  /** Examines the next stored pages. */
+  void scan(boolean isShared) throws IOException {
+    for (int page : changed.stream().limit(MAX_REREADS).toArray()) {
+      table.countGaps(page, storage.readPages(page, 1).getFirst().newest());
+      changed.clear(page);
+    }
+    if (rescanRequested.getAndSet(false)) {
+      nextPage = 0;
+    }
+    int count = Math.min(ChecksumStorage.MOST_BLOCKS, table.area().pages() - nextPage);
+    count = Math.min(count, MARKS_PER_BLOCK - nextPage % MARKS_PER_BLOCK);
+    if (count == 0) {
+      return;
+    }
+    if (isShared) {
+      pollMarks(nextPage / MARKS_PER_BLOCK);
+    }
+    // A page that is filled during the read would look as if it had no values.
+    BitSet unknown = table.unknown();
+    for (ChecksumStorage.Found found : storage.readPages(nextPage, count)) {
+      if (!unknown.get(nextPage) && !isMarkedByPeer(nextPage)) {
+        table.invalidateGaps(nextPage, found.newest());
+      }
+      nextPage++;
+    }
+  }
+
+  /**
+   * Returns the bytes that have checksums. A page that another node has marked counts as uncovered.
+   */
+  synchronized long coveredBytes() {
+    ChecksumArea area = table.area();
+    long uncovered = table.uncoveredBlocks(peerMarks);
+    return uncovered >= area.blocks() ? 0 : area.arrayBytes() - uncovered * BLOCK_BYTES;
+  }
+
+  /** Returns whether no node has checksums left to compute. Blocks whose copies differ get none. */
+  synchronized boolean isComplete() {
+    return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;
+  }
+}

@@ -1,0 +1,181 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+
+/**
+ * Moves the checksum area to the new end of a growing array, so that the existing values stay
+ * valid.
+ *
+ * <p>The pages are copied while clients keep running. The marks change with every write, so they
+ * are copied while I/O is held on all nodes, just before the superblocks. The size in the
+ * superblocks selects the label, which makes the switch atomic.
+ *
+ * <p>If the array grows by less than the size of the area, the new area overwrites the old one.
+ * Every block of an area records where it belongs, so an interruption then loses values, which are
+ * computed again, but never leaves an incorrect one.
+ *
+ * <p>Threading: the caller ensures that no node stores pages.
+ */
+final class ChecksumMove implements Superblocks.ResizeListener {
+  private final ChecksumTable table;
+  private final ChecksumStorage storage;
+  private final Executor io;
+  private final MemberChanges members;
+  private final MemberWrites writes;
+  private final UUID uuid;
+  private final int ownSlot;
+  private final Label label;
+  private final ChecksumArea from;
+  private final ChecksumArea to;
+
+  /**
+   * The marks by slot and block. They are read only once, as writing them may overwrite the
+   * originals.
+   */
+  private final Map<List<Integer>, BitSet> marks = new HashMap<>();
+
+  private boolean areMarksRead;
+
+  /**
+   * @param label the label of the new area
+   */
+  ChecksumMove(
+      KeptChecksums kept,
+      Executor io,
+      MemberChanges members,
+      MemberWrites writes,
+      UUID uuid,
+      int ownSlot,
+      Label label) {
+    this.table = kept.table();
+    this.storage = kept.storage();
+    this.io = io;
+    this.members = members;
+    this.writes = writes;
+    this.uuid = uuid;
+    this.ownSlot = ownSlot;
+    this.label = label;
+    this.from = storage.area();
+    this.to = label.area();
+  }
+
+  /** Returns whether the new area overwrites a part of the old one. */
+  boolean overlaps() {
+    return ChecksumArea.labelAt(to.arrayBytes()) < from.end();
+  }
+
+  /**
+   * Copies the pages durably. It starts with the last, so that none is overwritten before it is
+   * read.
+   */
+  void copyPages() throws IOException {
+    ChecksumStorage target = storage.at(to);
+    for (int end = from.pages(); end > 0; end -= ChecksumStorage.MOST_BLOCKS) {
+      int first = Math.max(0, end - ChecksumStorage.MOST_BLOCKS);
+      List<Page> pages =
+          storage.readPages(first, end - first).stream()
+              .map(ChecksumStorage.Found::newest)
+              .toList();
+      long events;
+      long losses;
+      do { // A member may miss the write and still stay in the array.
+        events = members.current().events();
+        losses = writes.losses();
+        target.writePages(first, pages, _ -> true);
+        writes.flushReceivers();
+        members.awaitSettled();
+      } while (events != members.current().events() || losses != writes.losses());
+    }
+  }
+
+  @Override
+  public void resized() {
+    table.grow(to, true);
+  }
+
+  /** Writes the marks and the label of the new area. */
+  @Override
+  public List<Legs.Failure> resizing(MemberSet set) {
+
+    if (!areMarksRead) {
+      // What one member cannot read is taken from the others, or else counts as marked.
+      set.inSync()
+          .forEach(leg -> {
+            var _ = Legs.attempt(leg, one -> readMarks(one.member()));
+          });
+      areMarksRead = true;
+    }
+    return Legs.run(set.receiving(), leg -> writeMarks(leg.member()), io);
+  }
+
+  private void readMarks(Member member) throws IOException {
+    for (int slot = 0; slot < from.slots(); slot++) {
+      ByteBuffer image = ByteBuffer.allocate(from.markBlocks() * BLOCK_BYTES);
+      member.read(from.marksAt(slot, 0), image.duplicate());
+      for (int index = 0; index < from.markBlocks(); index++) {
+        List<Integer> key = List.of(slot, index);
+        ChecksumCodec.marks(image.slice(index * BLOCK_BYTES, BLOCK_BYTES), uuid, slot, index)
+            .ifPresent(valid -> marks.computeIfAbsent(key, _ -> new BitSet()).or(valid));
+      }
+    }
+  }
+
+  private void writeMarks(Member member) throws IOException {
+    for (int slot = 0; slot < to.slots(); slot++) {
+      ByteBuffer image = ByteBuffer.allocate(to.markBlocks() * BLOCK_BYTES);
+      for (int index = 0; index < to.markBlocks(); index++) {
+        ChecksumCodec.encodeMarks(
+            image.slice(index * BLOCK_BYTES, BLOCK_BYTES),
+            uuid,
+            slot,
+            index,
+            newMarks(slot, index));
+      }
+      member.overwrite(to.marksAt(slot, 0), image, WriteOption.ONLY_DURABLE);
+    }
+    ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
+    ChecksumCodec.encodeLabel(block, uuid, label);
+    member.overwrite(ChecksumArea.labelAt(to.arrayBytes()), block, WriteOption.ONLY_DURABLE);
+  }
+
+  /** This node marks the pages of all new blocks. */
+  private BitSet newMarks(int slot, int index) {
+    var block = new BitSet();
+    BitSet old = marks.get(List.of(slot, index));
+    if (old == null) {
+      block.set(0, bitOf(from.pages(), index));
+    } else {
+      block.or(old);
+    }
+    if (slot == ownSlot) {
+      block.set(bitOf(to.pageOf(from.blocks()), index), bitOf(to.pages(), index));
+    }
+    return block;
+  }
+
+  private static int bitOf(int page, int markBlock) {
+    return Math.clamp(page - (long) markBlock * MARKS_PER_BLOCK, 0, MARKS_PER_BLOCK);
+  }
+}

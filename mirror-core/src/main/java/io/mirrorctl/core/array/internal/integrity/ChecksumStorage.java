@@ -1,0 +1,374 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.SortedMap;
+import java.util.UUID;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import java.util.function.Supplier;
+
+/**
+ * The {@link ChecksumArea} on the members. It is read from all in-sync members, as any one of them
+ * may have lost a write, and written to all that receive writes.
+ *
+ * <p>Threading: any thread, outside the gate.
+ */
+final class ChecksumStorage {
+  /** So many blocks are read or written at once. */
+  static final int MOST_BLOCKS = 256;
+
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final ExpectedDisks expected;
+  private final Env env;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
+  private final UUID uuid;
+  private final Supplier<ChecksumArea> area;
+  private volatile boolean closed;
+
+  /**
+   * @param area returns the current area, which changes only while the gate is held
+   */
+  ChecksumStorage(
+      UUID uuid,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ExpectedDisks expected,
+      Env env,
+      Supplier<ChecksumArea> area) {
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.expected = expected;
+    this.env = env;
+    this.uuid = uuid;
+    this.area = area;
+  }
+
+  ChecksumArea area() {
+    return area.get();
+  }
+
+  /** Returns a storage for another area on the same members. */
+  ChecksumStorage at(ChecksumArea other) {
+    return new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, () -> other);
+  }
+
+  /** Drops all later writes, because the area may become data. The caller holds the gate. */
+  void close() {
+    closed = true;
+  }
+
+  /** Returns the label of each in-sync member that has one. It does not pass the gate. */
+  static List<Label> labels(UUID uuid, int slots, MemberSet set) {
+
+    long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
+    long at = ChecksumArea.labelAt(bytes);
+    ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
+    return set.inSync().stream()
+        .filter(leg ->
+            leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
+        .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
+        .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
+        .toList();
+  }
+
+  /** Writes the label, or zeroes in its place; durably. */
+  void writeLabel(Optional<Label> label) throws IOException {
+    write(
+        area(),
+        ChecksumArea.labelAt(area().arrayBytes()),
+        1,
+        (block, _) ->
+            label.ifPresentOrElse(
+                one -> ChecksumCodec.encodeLabel(block, uuid, one),
+                () -> block.put(new byte[BLOCK_BYTES])),
+        _ -> true,
+        true);
+  }
+
+  /**
+   * A page as the members have it.
+   *
+   * @param isDamaged whether a member lacks it
+   */
+  record Found(Page newest, boolean isDamaged) {}
+
+  /** Reads at most {@link #MOST_BLOCKS} pages. */
+  List<Found> readPages(int first, int count) throws IOException {
+    return readPages(first, count, false);
+  }
+
+  /**
+   * The same.
+   *
+   * @param quickly whether members that are slow may be left out: the pages may be old then
+   */
+  List<Found> readPages(int first, int count, boolean quickly) throws IOException {
+    return read(
+        _ -> area().pageAt(first),
+        count,
+        quickly,
+        images -> {
+          List<Found> found = new ArrayList<>();
+          for (int i = 0; i < count; i++) {
+            found.add(newest(first + i, blocksAt(images, i)));
+          }
+          return found;
+        });
+  }
+
+  private Found newest(int index, List<Optional<ByteBuffer>> copies) {
+    boolean areEqual = copies.stream().allMatch(copy -> copy.equals(copies.getFirst()));
+    Page newest =
+        copies.stream()
+            .limit(areEqual ? 1 : copies.size())
+            .flatMap(copy -> copy.flatMap(block -> ChecksumCodec.page(block, uuid, index)).stream())
+            .max(Comparator.comparingLong(Page::number))
+            .orElse(Page.EMPTY);
+    return new Found(newest, !areEqual);
+  }
+
+  /** Writes at most {@link #MOST_BLOCKS} pages to these of the receiving members; no flush. */
+  void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
+    write(
+        area(),
+        area().pageAt(first),
+        pages.size(),
+        (block, i) -> ChecksumCodec.encodePage(block, uuid, first + i, pages.get(i)),
+        to,
+        false);
+  }
+
+  /** A block of a slot's marks: those of any member, or all if no member has a valid copy. */
+  BitSet readMarks(int slot, int index) throws IOException {
+    List<BitSet> valid =
+        read(
+            _ -> area().marksAt(slot, index),
+            1,
+            false,
+            images ->
+                blocksAt(images, 0).stream()
+                    .flatMap(copy ->
+                        copy.flatMap(b -> ChecksumCodec.marks(b, uuid, slot, index)).stream())
+                    .toList());
+    var marks = new BitSet();
+    marks.set(0, MARKS_PER_BLOCK, valid.isEmpty());
+    valid.forEach(marks::or);
+    return marks.get(0, Math.min(MARKS_PER_BLOCK, area().pages() - index * MARKS_PER_BLOCK));
+  }
+
+  /** All marks of a slot, by page. */
+  BitSet readMarks(int slot) throws IOException {
+    var all = new BitSet();
+    for (int index = 0; index < area().markBlocks(); index++) {
+      int first = index * MARKS_PER_BLOCK;
+      readMarks(slot, index).stream().forEach(mark -> all.set(first + mark));
+    }
+    return all;
+  }
+
+  /**
+   * Writes blocks of a slot's marks to these of the receiving members.
+   *
+   * @param into the area for which the marks are meant; nothing is written once the array has left
+   *     it
+   * @param blocks by their index
+   */
+  void writeMarks(
+      ChecksumArea into,
+      int slot,
+      SortedMap<Integer, BitSet> blocks,
+      Predicate<Leg> to,
+      boolean durable)
+      throws IOException {
+    if (!into.equals(area())) {
+      return;
+    }
+    List<Integer> indexes = List.copyOf(blocks.keySet());
+    for (int from = 0, count; from < indexes.size(); from += count) {
+      int first = indexes.get(from);
+      count = 1;
+      while (count < MOST_BLOCKS && blocks.containsKey(first + count)) {
+        count++;
+      }
+      write(
+          into,
+          into.marksAt(slot, first),
+          count,
+          (block, i) ->
+              ChecksumCodec.encodeMarks(block, uuid, slot, first + i, blocks.get(first + i)),
+          to,
+          durable);
+    }
+  }
+
+  /**
+   * Of these chunks, both ends included, those whose bit a slot of the bitmap has on any member.
+   * All, if a member cannot read the place.
+   */
+  BitSet dirtyChunks(int slot, long first, long last) throws IOException {
+    BitmapGeometry geometry = bitmap.geometry();
+    long headerBits = BitmapGeometry.HEADER_BYTES * Byte.SIZE;
+    long pageBits = BitmapGeometry.PAGE_BYTES * Byte.SIZE;
+    long page = (headerBits + first) / pageBits;
+    return read(
+        member ->
+            SlotStorage.area(member.superblock(), geometry, area().slots())
+                    .pageOffsetBytes(slot, page)
+                - member.superblock().dataOffset() * SectorRange.SECTOR_BYTES,
+        (int) ((headerBits + last) / pageBits - page + 1),
+        false,
+        images -> {
+          var dirty = new BitSet();
+          for (Optional<ByteBuffer> image : images) {
+            Optional<BitSet> bits = image.map(BitSet::valueOf);
+            for (long chunk = first; chunk <= last; chunk++) {
+              if (bits.isEmpty() || bits.get().get((int) (headerBits + chunk - page * pageBits))) {
+                dirty.set((int) chunk);
+              }
+            }
+          }
+          return dirty;
+        });
+  }
+
+  private static List<Optional<ByteBuffer>> blocksAt(List<Optional<ByteBuffer>> images, int i) {
+    return images.stream()
+        .map(image -> image.map(all -> all.slice(i * BLOCK_BYTES, BLOCK_BYTES)))
+        .toList();
+  }
+
+  /**
+   * Reads blocks from all in-sync members. A member that is gone is condemned, but nobody waits
+   * until that is recorded: the caller may have the token.
+   *
+   * @param place bytes from the start of a member's data
+   * @param quickly whether members that are slow just now, or write-mostly, may be left out
+   * @param use gets an empty image for a member that cannot read the place
+   */
+  private <T> T read(
+      Function<Member, Long> place,
+      int count,
+      boolean quickly,
+      Function<List<Optional<ByteBuffer>>, T> use)
+      throws IOException {
+    Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+    try {
+      List<Optional<ByteBuffer>> copies = new ArrayList<>();
+      Optional<IOException> gone = Optional.empty();
+      List<Legs.Failure> failures = readInto(images, place, count, quickly);
+      for (Leg leg : images.keySet()) {
+        Legs.Failure failure =
+            failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
+        if (failure == null) {
+          copies.add(Optional.of(images.get(leg)));
+        } else if (!(failure.cause() instanceof LateException) && failure.isOfMedium()) {
+          copies.add(Optional.empty());
+        } else if (!(failure.cause() instanceof LateException) && !writes.lose(failure)) {
+          gone = Optional.of(failure.cause());
+        }
+      }
+      if (!copies.isEmpty()) {
+        return use.apply(copies);
+      }
+      if (!quickly) {
+        throw gone.orElseGet(() -> new DeviceException(IoFailure.GONE, "no member can be read"));
+      }
+    } finally {
+      images.values().forEach(buffers::release);
+    }
+    return read(place, count, false, use);
+  }
+
+  private List<Legs.Failure> readInto(
+      Map<Leg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
+      throws IOException {
+    gate.enter();
+    try {
+      for (Leg leg : members.readable()) {
+        Member member = leg.member();
+        boolean isSlow = member.isWriteMostly() || member.device().isLagging();
+        if (!(quickly && isSlow)) {
+          images.put(leg, buffers.acquire(count * BLOCK_BYTES));
+        }
+      }
+      boolean inTime = quickly && images.size() > 1;
+      return Legs.run(
+          List.copyOf(images.keySet()),
+          leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
+          env.io());
+    } finally {
+      gate.exit();
+    }
+  }
+
+  private interface Encoder {
+    void encode(ByteBuffer block, int number);
+  }
+
+  private void write(
+      ChecksumArea into, long at, int count, Encoder encoder, Predicate<Leg> to, boolean durable)
+      throws IOException {
+    ByteBuffer image = buffers.acquire(count * BLOCK_BYTES);
+
+    try {
+
+      for (int i = 0; i < count; i++) {
+        encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
+      }
+      writes.toReceivers(leg -> {
+        // This is checked inside the gate: an area that the array has left may hold client
+        // data.
+        boolean isCurrent = !closed && into.equals(area());
+        if (isCurrent && to.test(leg)) {
+          expected.check(leg);
+          leg.member()
+              .overwrite(
+                  at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+        }
+      });
+    } finally {
+
+      buffers.release(image);
+    }
+  }
+}

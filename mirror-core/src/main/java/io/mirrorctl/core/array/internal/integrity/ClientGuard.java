@@ -1,0 +1,147 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.internal.io.AlignedRequests;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadSelection;
+import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.io.ResyncGuard;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Pieces;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import java.util.stream.LongStream;
+
+/**
+ * Keeps client requests from undermining recovery on an array that has checksums and is not shared.
+ *
+ * <ul>
+ *   <li>A resync may choose any in-sync member as its source. So a read must not return data that
+ *       only some members hold (I10): it waits for overlapping writes, and reconciles blocks that
+ *       await a resync.
+ *   <li>A write to part of a block discards the block's checksum. So the block is verified first.
+ * </ul>
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
+ *
+ * @param checksums supplies nothing if the array has no checksums or is shared
+ */
+public record ClientGuard(
+    Supplier<Optional<KeptChecksums>> checksums,
+    Reconciler reconciler,
+    MemberChanges members,
+    ReaderChoice readers,
+    RangeLock ranges,
+    WriteIntentBitmap bitmap)
+    implements ResyncGuard {
+  /** Returns whether a read has to hold its range and call {@link #reconcile}. */
+  @Override
+  public boolean awaitsResync(SectorRange range) {
+    KeptChecksums kept = checksums.get().orElse(null);
+    return kept != null
+        && bitmap.hasUntrackedWrites(range)
+        && !reconciler.isBlank(kept, range)
+        && members.current().inSync().size() > 1;
+  }
+
+  /**
+   * Returns whether a read that did not hold its range may have seen an incomplete write.
+   *
+   * @param hasWriteFailed whether a write failed during the read; evaluated last, because a write
+   *     fails before it releases its range
+   */
+  @Override
+  public boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
+    return checksums.get().isPresent()
+        && members.current().inSync().size() > 1
+        && ((bitmap.isAnyDirty(range) && !ranges.isFree(range)) || hasWriteFailed.getAsBoolean());
+  }
+
+  /** Replaces what was read with the data that the resync keeps. The caller holds whole blocks. */
+  @Override
+  public void reconcile(long offset, ByteBuffer data) throws IOException {
+    Pieces.forEach(
+        offset,
+        offset + data.remaining(),
+        ReadSelection.UNIT_BYTES,
+        (at, length) -> {
+          SectorRange blocks =
+              AlignedRequests.blocks(at, length)
+                  .intersection(
+                      new SectorRange(
+                          0,
+                          members.current().sizeSectors()
+                              / BadBlocks.PIECE_SECTORS
+                              * BadBlocks.PIECE_SECTORS));
+          if (awaitsResync(blocks)) {
+            for (SectorRange part : members.current().alike(BadBlockLog.of(blocks))) {
+              reconciler.reconcile(
+                  checksums.get().orElseThrow(),
+                  part,
+                  this::reader,
+                  true,
+                  (start, chosen) -> Blocks.copyOverlap(start, chosen, offset, data));
+            }
+            members.awaitSettled();
+          }
+        });
+  }
+
+  private Optional<Leg> reader(SectorRange range) throws IOException {
+    return Optional.of(
+        readers
+            .parts(members.current(), range.startBytes(), range.lengthBytes(), 1, true)
+            .getFirst()
+            .leg());
+  }
+
+  /** Returns the blocks that a write covers in part and whose checksums are cheap to verify. */
+  @Override
+  public List<SectorRange> partialBlocks(long offset, long length) {
+    KeptChecksums kept = checksums.get().orElse(null);
+    if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
+      return List.of();
+    }
+    return LongStream.of(offset, offset + length)
+        .filter(edge -> edge % BLOCK_BYTES != 0)
+        .map(edge -> edge / BLOCK_BYTES)
+        .filter(block -> block < kept.area().blocks())
+        .distinct()
+        .mapToObj(Blocks::sectorsOf)
+        .filter(block ->
+            kept.lookup()
+                .cached(block)
+                .map(values -> !values.isEmpty())
+                .orElseGet(() -> kept.lookup().isCheap(block)))
+        .toList();
+  }
+
+  /** Verifies and repairs the {@link #partialBlocks} of a write. The caller holds no range. */
+  @Override
+  public void verifyBeforeWrite(long offset, long length) throws IOException {
+    for (SectorRange block : partialBlocks(offset, length)) {
+      try (var _ = ranges.acquire(block)) {
+        Optional<KeptChecksums> kept = checksums.get();
+        if (kept.isPresent()) {
+          kept.get().verifier().mend(block);
+        }
+      } catch (DeviceException e) {
+        if (e.failure() != IoFailure.MEDIUM) {
+          throw e;
+        } // The write may be what makes an unreadable block readable again.
+      }
+    }
+  }
+}

@@ -1,0 +1,302 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.collect.Range;
+import com.google.common.collect.RangeSet;
+import com.google.common.collect.TreeRangeSet;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DamageArea.Stored;
+import io.mirrorctl.core.format.DamageRecord;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
+
+/**
+ * Maintains an array's {@link DamageRecord}, which is stored on the members so that findings
+ * survive a restart and are visible on all nodes.
+ *
+ * <p>A change takes effect in memory immediately. It is saved later by applying it again to the
+ * newest stored record, under the cluster's token, so that nodes do not undo each other's changes.
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException}, and {@link #close},
+ * block. The token is acquired before {@link #io}.
+ */
+public final class DamageLog {
+  private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
+  private static final int MAX_UNSAVED_CHANGES = 4096;
+
+  private final DamageStorage storage;
+  private final ClusterPort cluster;
+  private final boolean readOnly;
+  private final Env env;
+
+  /** The sectors for which findings are reported: the array, or nothing if it has no checksums. */
+  private final Supplier<SectorRange> scope;
+
+  private final DiscardedCopies discarded = new DiscardedCopies();
+  private final WritesAfterWindows recentWrites = new WritesAfterWindows();
+  private final AtomicBoolean saveScheduled = new AtomicBoolean();
+
+  /** Serializes access to the members, and guards {@link #stored}. */
+  private final ReentrantLock io = new ReentrantLock();
+
+  private Stored stored = Stored.NONE;
+  private volatile boolean closed;
+
+  /** Guarded by this. */
+  private final List<UnaryOperator<DamageRecord>> unsaved = new ArrayList<>();
+
+  private volatile DamageRecord current = DamageRecord.EMPTY;
+
+  /**
+   * The sectors of all lists, for a quick test on the write path. Never modified once published.
+   */
+  private volatile RangeSet<Long> listed = TreeRangeSet.create();
+
+  DamageLog(
+      DamageStorage storage,
+      ClusterPort cluster,
+      boolean readOnly,
+      Supplier<SectorRange> scope,
+      Env env) {
+    this.storage = storage;
+    this.cluster = cluster;
+    this.readOnly = readOnly;
+    this.scope = scope;
+    this.env = env;
+  }
+
+  /** Returns the findings as this node knows them. Those of other nodes arrive within seconds. */
+  public DamageRecord findings() {
+    return current.without(new SectorRange(scope.get().end(), Long.MAX_VALUE));
+  }
+
+  /** Returns the totals of {@link #findings}. */
+  public DamageSummary summary() {
+    DamageRecord now = findings();
+    return new DamageSummary(
+        now.damaged().sectors(), now.differing().sectors(), now.uncertain().sectors());
+  }
+
+  /** Returns the receiver of the copies that recovery discards without proof. */
+  public DiscardedCopies discarded() {
+    return discarded;
+  }
+
+  /** Clears the list of uncertain sectors. */
+  public void acknowledge() throws IOException {
+    refresh();
+    BadBlockLog seen = current.uncertain();
+    update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().without(seen)));
+    save();
+  }
+
+  /** Sets the sector at which the next check starts. */
+  public void checkPosition(long sector) {
+    update(r -> r.withCheckPosition(sector));
+  }
+
+  /** Returns whether any list includes a part of this range. */
+  public boolean isListed(SectorRange range) {
+    RangeSet<Long> now = listed;
+    return !now.isEmpty() && now.intersects(Range.closedOpen(range.start(), range.end()));
+  }
+
+  /** Removes sectors that have received new data from all lists. */
+  public void rewritten(SectorRange range) {
+    recentWrites.written(range);
+    if (isListed(range)) {
+      unlist(range);
+      saveInBackground();
+    }
+  }
+
+  /** See {@link WritesAfterWindows#windowsChanged}. */
+  public void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
+    if (!scope.get().isEmpty()) {
+      recentWrites.windowsChanged(before, after);
+    }
+  }
+
+  private void unlist(SectorRange range) {
+    update(r -> r.without(range));
+  }
+
+  /**
+   * Records the outcome of comparing the members.
+   *
+   * @param compared sectors whose earlier differences are superseded
+   * @param intact sectors in which a member matches a valid checksum
+   */
+  public void compared(
+      BadBlockLog compared, BadBlockLog intact, BadBlockLog damaged, BadBlockLog differing) {
+    damaged.with(differing).ranges().forEach(recentWrites::examining);
+    update(r ->
+        r.withSectors(
+            r.damaged().without(intact).with(damaged),
+            r.differing().without(compared).with(differing),
+            r.uncertain()));
+    saveInBackground();
+  }
+
+  /** Durably lists sectors as uncertain. This must precede the overwriting of the evidence. */
+  public void uncertain(BadBlockLog sectors) throws IOException {
+    sectors.ranges().forEach(recentWrites::examining);
+    update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().with(sectors)));
+    save();
+  }
+
+  void countWrongBlocks(UUID member, long blocks) {
+    update(r -> r.plusWrongBlocks(member, blocks));
+  }
+
+  private synchronized void update(UnaryOperator<DamageRecord> change) {
+    DamageRecord next = change.apply(current);
+    if (next.equals(current)) {
+      return;
+    }
+    publish(next);
+    unsaved.add(change);
+    if (unsaved.size() > MAX_UNSAVED_CHANGES) {
+      // This bounds memory while saving is impossible, at the expense of other nodes' changes.
+      unsaved.clear();
+      unsaved.add(_ -> next);
+    }
+  }
+
+  private void publish(DamageRecord next) {
+    RangeSet<Long> sectors = TreeRangeSet.create();
+    for (BadBlockLog list : next.lists()) {
+      list.ranges().forEach(range -> sectors.add(Range.closedOpen(range.start(), range.end())));
+    }
+    current = next;
+    listed = sectors;
+  }
+
+  /** Reads the record from the members, and applies this node's unsaved changes to it. */
+  public void refresh() throws IOException {
+    io.lock();
+    try {
+      Stored newest = storage.read();
+      if (newest.sequence() > stored.sequence()) {
+        stored = newest;
+        rebase(newest.record());
+      }
+    } finally {
+      io.unlock();
+    }
+  }
+
+  private synchronized void rebase(DamageRecord base) {
+    DamageRecord next = base;
+    for (UnaryOperator<DamageRecord> change : unsaved) {
+      next = change.apply(next);
+    }
+    publish(next);
+    recentWrites.rewrittenAmong(listed).forEach(this::unlist);
+  }
+
+  private synchronized boolean needsSaving() {
+    return !unsaved.isEmpty() && !readOnly && !closed;
+  }
+
+  /** Makes all changes durable, unless the array is read-only. */
+  public void save() throws IOException {
+    if (needsSaving()) {
+      cluster.exclusively(this::write);
+    }
+  }
+
+  /** Writes the record to the members that are being rebuilt, before they become in sync. */
+  public void replicate() throws IOException {
+    if (scope.get().isEmpty()) {
+      return;
+    }
+    refresh();
+    if (needsSaving() || wasEverStored()) {
+      cluster.exclusively(this::write);
+    }
+  }
+
+  private boolean wasEverStored() {
+    io.lock();
+    try {
+      return stored.sequence() > 0;
+    } finally {
+      io.unlock();
+    }
+  }
+
+  private void write() throws IOException {
+    io.lock();
+    try {
+      if (closed) {
+        return;
+      }
+      refresh();
+      Set<UnaryOperator<DamageRecord>> included;
+      Stored next;
+      synchronized (this) {
+        included = Set.copyOf(unsaved);
+        next = new Stored(stored.sequence() + 1, current);
+      }
+      storage.write(next);
+      stored = next;
+      synchronized (this) {
+        unsaved.removeAll(included);
+      }
+    } finally {
+      io.unlock();
+    }
+  }
+
+  /**
+   * Exchanges changes with the members; called after each sweep of the bitmap. Saving runs on
+   * another thread, because a stopping node holds the token while it waits for the sweep.
+   */
+  public void tick() throws IOException {
+    recentWrites.tick();
+    saveInBackground();
+    if (cluster.isShared() && !scope.get().isEmpty()) {
+      refresh();
+    }
+  }
+
+  private void saveInBackground() {
+    if (needsSaving() && saveScheduled.compareAndSet(false, true)) {
+      env.ioWhenPossible(() -> {
+        try {
+          logFailure(this::save);
+        } finally {
+          saveScheduled.set(false);
+        }
+      });
+    }
+  }
+
+  /** Saves the last changes. On a shared array, the caller holds the token. */
+  public void close() {
+    if (needsSaving()) {
+      logFailure(this::write);
+    }
+    closed = true;
+  }
+
+  private static void logFailure(IoTask saving) {
+    try {
+      saving.run();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "cannot save the damage record: {0}", e.getMessage());
+    }
+  }
+}

@@ -1,0 +1,68 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.format.DamageArea;
+import io.mirrorctl.core.format.DamageArea.Stored;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Function;
+
+/**
+ * Reads and writes the damage record on the members. Members without room for it are skipped.
+ *
+ * <p>Threading: any thread, outside the gate.
+ *
+ * @param areas locates the record on a member; called inside the gate
+ */
+public record DamageStorage(
+    UUID array,
+    MemberChanges members,
+    IoGate gate,
+    MemberWrites writes,
+    ExpectedDisks expected,
+    Function<Member, Optional<DamageArea>> areas) {
+  /** Returns the newest record on the in-sync members. Fails only if none of them can be read. */
+  Stored read() throws IOException {
+    List<Stored> found = new ArrayList<>();
+    List<Legs.Failure> failures = new ArrayList<>();
+    gate.enter();
+    try {
+      for (Leg leg : members.readable()) {
+        areas
+            .apply(leg.member())
+            .flatMap(
+                area -> Legs.attempt(leg, _ -> found.add(area.read(leg.member().device(), array))))
+            .ifPresent(failures::add);
+      }
+    } finally {
+      gate.exit();
+    }
+    if (found.isEmpty() && !failures.isEmpty()) {
+      throw failures.getFirst().cause();
+    }
+    return found.stream().max(Comparator.comparingLong(Stored::sequence)).orElse(Stored.NONE);
+  }
+
+  /** Writes the record durably to all members that receive writes. */
+  void write(Stored stored) throws IOException {
+    // Sectors leave the record only after the data that replaced them is durable.
+    writes.flushReceivers();
+    writes.toReceivers(leg -> {
+      Optional<DamageArea> area = areas.apply(leg.member());
+      if (area.isPresent()) {
+        expected.check(leg);
+        area.get().write(leg.member().device(), array, stored);
+      }
+    });
+  }
+}

@@ -1,0 +1,22 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.format.ChecksumArea;
+
+/**
+ * The parts that keep and use the checksums of an array, from when they are on until they are off.
+ */
+public record KeptChecksums(
+    ChecksumTable table,
+    ChecksumStorage storage,
+    ChecksumKeeper keeper,
+    ChecksumLookup lookup,
+    ChecksumCoverage coverage,
+    SharedReads sharedReads,
+    Verifier verifier) {
+
+  /** Returns the current area, which changes when the array grows. */
+  public ChecksumArea area() {
+    return table.area();
+  }
+}

@@ -1,0 +1,61 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.io.IOException;
+import java.util.Map;
+import java.util.TreeMap;
+import java.util.stream.IntStream;
+
+/**
+ * The most recent checksums of a range, including those that writes may have superseded. They are
+ * evidence, but never proof.
+ *
+ * @param pages the stored pages by index, whether marked or not
+ * @param unmarked the checksums of the blocks for which this node knows of no later write
+ */
+record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockValues unmarked) {
+  /** Reads the pages of a range from the members. */
+  static LastKnownChecksums read(KeptChecksums kept, SectorRange range) throws IOException {
+    ChecksumArea area = kept.area();
+    Map<Integer, Page> pages = new TreeMap<>();
+    int end = area.endPage(range);
+    for (int page = area.firstPage(range); page < end; ) {
+      for (ChecksumStorage.Found found :
+          kept.storage().readPages(page, Math.min(ChecksumStorage.MOST_BLOCKS, end - page))) {
+        pages.put(page++, found.newest());
+      }
+    }
+    return new LastKnownChecksums(area, pages, kept.table().valuesOf(range, pages));
+  }
+
+  int get(long block) {
+    int value = unmarked.get(block);
+    return value != BlockValues.NONE ? value : pageOf(block).value(indexOf(block));
+  }
+
+  /** Returns whether none of the pages has ever been stored. */
+  boolean isBlank() {
+    return pages.values().stream().allMatch(Page.EMPTY::equals);
+  }
+
+  /**
+   * Returns whether checksums ever reached this block. In the new space of an array they have not,
+   * and the members are expected to differ.
+   */
+  boolean wasCovered(long block) {
+    Page page = pageOf(block);
+    return IntStream.range(indexOf(block), page.values().length())
+        .anyMatch(index -> page.value(index) != BlockValues.NONE);
+  }
+
+  private Page pageOf(long block) {
+    return pages.getOrDefault(area.pageOf(block), Page.EMPTY);
+  }
+
+  private int indexOf(long block) {
+    return (int) (block % area.valuesPerPage());
+  }
+}

@@ -1,0 +1,63 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Executor;
+
+/**
+ * Compares the in-sync members without taking a lock. Equal copies are safe to return to a client.
+ * Differing copies prove nothing, because another node may be in the middle of a write.
+ *
+ * <p>Threading: any thread, outside the gate.
+ */
+final class MemberComparison {
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final Executor io;
+
+  MemberComparison(MemberChanges members, IoGate gate, Executor io) {
+    this.members = members;
+    this.gate = gate;
+    this.io = io;
+  }
+
+  /** Returns whether there are at least two members to compare. */
+  boolean isPossible() {
+    return members.current().inSync().size() > 1;
+  }
+
+  /** Returns the data that all members hold; empty if they differ or cannot all be read. */
+  Optional<ByteBuffer> commonData(SectorRange range) throws IOException {
+    gate.enter();
+    try {
+      List<Leg> legs =
+          members.readable().stream()
+              .filter(leg -> leg.member().canRead(range.startBytes(), range.lengthBytes()))
+              .toList();
+      List<ByteBuffer> copies =
+          legs.stream().map(_ -> ByteBuffer.allocate((int) range.lengthBytes())).toList();
+      boolean allRead =
+          Legs.run(
+                  legs,
+                  leg ->
+                      leg.member()
+                          .read(range.startBytes(), copies.get(legs.indexOf(leg)).duplicate()),
+                  io)
+              .isEmpty();
+      // A member whose failure is not recorded yet may lack the data, and may still be read later.
+      return copies.stream()
+          .findFirst()
+          .filter(first ->
+              allRead && !members.isUnsettled() && copies.stream().allMatch(first::equals));
+    } finally {
+      gate.exit();
+    }
+  }
+}

@@ -1,0 +1,195 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.array.internal.io.ReadRepair;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockValues;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.concurrent.Executor;
+
+/**
+ * What each in-sync member holds in a range, until it is closed. Its user holds the range, and a
+ * window in which no other node copies or writes.
+ *
+ * <p>Threading: one thread.
+ */
+public final class MemberImages implements AutoCloseable {
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
+  private final SectorRange range;
+  private final Map<Leg, ByteBuffer> images = new LinkedHashMap<>();
+  private boolean isHole;
+
+  private MemberImages(SectorRange range) {
+
+    this.range = range;
+  }
+
+  /** Reads the images of ranges from the members of one array. */
+  public record Reader(MemberChanges members, IoGate gate, ReadRepair repair, Executor io) {
+    /**
+     * Reads all members that hold the range. What one cannot read is mended from another, so its
+     * image is whole all the same.
+     *
+     * @param skipsHole whether there are to be no images if it is a hole on all of them
+     */
+    public MemberImages read(SectorRange range, boolean skipsHole) throws IOException {
+      var copies = new MemberImages(range);
+      boolean read = false;
+      try {
+        for (Legs.Failure failure : readAll(copies, skipsHole)) {
+          repair.readInWindow(
+              failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
+        }
+        read = true;
+        return copies;
+      } finally {
+        if (!read) {
+          copies.close();
+        }
+      }
+    }
+
+    private List<Legs.Failure> readAll(MemberImages copies, boolean skipsHole) throws IOException {
+      SectorRange range = copies.range;
+      int length = (int) range.lengthBytes();
+      gate.enter();
+      try {
+        List<Leg> legs =
+            members.readable().stream()
+                .filter(leg -> leg.member().canRead(range.startBytes(), length))
+                .toList();
+        copies.isHole =
+            skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
+        if (copies.isHole) {
+          return List.of(); // equal, and nothing in them that could be unreadable
+        }
+        for (Leg leg : legs) {
+          copies.images.put(leg, copies.buffers.acquire(length));
+        }
+        return Legs.run(
+            legs,
+            leg -> leg.member().read(range.startBytes(), copies.images.get(leg).duplicate()),
+            io);
+      } finally {
+        gate.exit();
+      }
+    }
+  }
+
+  public SectorRange range() {
+    return range;
+  }
+
+  /** By member; what is changed in an image stays so. */
+  public Map<Leg, ByteBuffer> images() {
+    return Collections.unmodifiableMap(images);
+  }
+
+  public boolean areEqual() {
+    return areEqual(List.copyOf(images.values()));
+  }
+
+  /** The same for a block of the array that lies in the range. */
+  boolean areEqualAt(long block) {
+    return areEqual(images.keySet().stream().map(leg -> blocks(leg, block, 1)).toList());
+  }
+
+  private static boolean areEqual(List<ByteBuffer> all) {
+    return all.stream().skip(1).allMatch(image -> image.equals(all.getFirst()));
+  }
+
+  /** The part of a member's image with so many blocks of the array. */
+  ByteBuffer blocks(Leg leg, long first, int count) {
+    return images
+        .get(leg)
+        .slice((int) (first * BLOCK_BYTES - range.startBytes()), count * BLOCK_BYTES);
+  }
+
+  /** Returns the part of a member's image that holds these sectors. */
+  ByteBuffer slice(Leg leg, SectorRange sectors) {
+    return images
+        .get(leg)
+        .slice((int) (sectors.startBytes() - range.startBytes()), (int) sectors.lengthBytes());
+  }
+
+  /** Returns each member's copy of a block. */
+  Map<Leg, ByteBuffer> copiesOf(long block) {
+    return Maps.toMap(images.keySet(), leg -> blocks(leg, block, 1));
+  }
+
+  /** Returns the key of a member's image, or of the first image if that member has none. */
+  Leg legOf(Optional<Leg> wanted) {
+    return images.keySet().stream()
+        .filter(leg -> wanted.isPresent() && leg.member() == wanted.get().member())
+        .findFirst()
+        .orElse(images.keySet().iterator().next());
+  }
+
+  /** Returns the ranges in which a member does not hold the given blocks. */
+  List<SectorRange> deviations(Leg leg, Map<Long, ByteBuffer> data) {
+    return Blocks.where(
+            range,
+            block -> data.containsKey(block) && !data.get(block).equals(blocks(leg, block, 1)))
+        .ranges();
+  }
+
+  /** Returns whether the range is a hole on all members, in which case there are no images. */
+  boolean isHole() {
+    return isHole;
+  }
+
+  /** The values of the whole blocks that are the same on all members. */
+  public BlockValues common() {
+    if (images.isEmpty()) {
+      return isHole ? BlockValues.ofZeroes(range) : BlockValues.none(range);
+    }
+    BlockValues values = BlockValues.of(range.startBytes(), images.values().iterator().next());
+    if (!areEqual()) {
+      for (long block = values.first(); block < values.end(); block++) {
+        if (values.get(block) != BlockValues.NONE && !areEqualAt(block)) {
+          values.set(block, BlockValues.NONE);
+        }
+      }
+    }
+    return values;
+  }
+
+  /** By block, the members whose data do not have these values. */
+  public SortedMap<Long, List<Leg>> contradicting(BlockValues values) {
+    SortedMap<Long, List<Leg>> wrong = new TreeMap<>();
+    if (values.isEmpty()) {
+      return wrong;
+    }
+    images.forEach((leg, image) -> {
+      BlockValues own = BlockValues.of(range.startBytes(), image);
+      for (long block = own.first(); block < own.end(); block++) {
+        if (values.contradicts(own, block)) {
+          wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);
+        }
+      }
+    });
+    return wrong;
+  }
+
+  @Override
+  public void close() {
+    images.values().forEach(buffers::release);
+    images.clear();
+  }
+}

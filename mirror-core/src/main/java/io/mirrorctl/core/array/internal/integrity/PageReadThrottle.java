@@ -1,0 +1,43 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.base.Ticker;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Limits the time that scattered client reads spend on reading checksum pages that are not cached.
+ *
+ * <p>Threading: any thread.
+ */
+final class PageReadThrottle {
+  /** The number of pages that are read together when the following ones will be needed too. */
+  static final int READ_AHEAD = 16;
+
+  /** Page reads may take one part in this many of the time. */
+  private static final int SHARE = 20;
+
+  private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);
+
+  private final Ticker ticker;
+  private volatile long pausedUntil;
+
+  PageReadThrottle(Ticker ticker) {
+    this.ticker = ticker;
+    this.pausedUntil = ticker.read();
+  }
+
+  /** Returns whether a page may be read now. */
+  boolean permits() {
+    return ticker.read() - pausedUntil >= 0;
+  }
+
+  /** Records the start of a read, and returns the argument for {@link #end}. */
+  long begin() {
+    long began = ticker.read();
+    pausedUntil = began + MIN_PAUSE_NANOS;
+    return began;
+  }
+
+  void end(long began) {
+    pausedUntil = began + Math.max(MIN_PAUSE_NANOS, SHARE * (ticker.read() - began));
+  }
+}

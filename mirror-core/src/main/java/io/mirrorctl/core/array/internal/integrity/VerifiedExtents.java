@@ -1,0 +1,92 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.io.ExtentReader;
+import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockValues;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/**
+ * Reports which parts of an array are holes. A backup tool does not read holes, so a member that
+ * has lost data must not be the only evidence for one. If the array has checksums, a hole must be
+ * confirmed by all other in-sync members or by the checksums. Anything else is reported as data,
+ * which is verified when it is read.
+ *
+ * <p>Threading: any thread, outside the gate.
+ */
+public record VerifiedExtents(
+    MemberChanges members,
+    IoGate gate,
+    Supplier<Optional<KeptChecksums>> checksums,
+    boolean isShared)
+    implements ExtentReader {
+  /** Limits the checksums that one request reads. Clients ask again for the rest. */
+  private static final long MAX_VERIFIED_BYTES = 256L << 20;
+
+  /** Returns the extents at the start of a part, at least one. */
+  @Override
+  public List<Extent> of(ReaderChoice.Part part) throws IOException {
+    KeptChecksums kept = checksums.get().orElse(null);
+    if (kept == null) {
+      return query(part.leg(), part.offset(), part.length());
+    }
+    List<Extent> verified = new ArrayList<>();
+    long at = part.offset();
+    for (Extent extent : query(part.leg(), at, Math.min(part.length(), MAX_VERIFIED_BYTES))) {
+      boolean isData = !extent.hole() && !extent.zero();
+      verified.add(
+          isData || isConfirmed(kept, part.leg(), at, extent.length())
+              ? extent
+              : new Extent(extent.length(), false, false));
+      at += extent.length();
+    }
+    return verified;
+  }
+
+  private boolean isConfirmed(KeptChecksums kept, Leg reporter, long offset, long length)
+      throws IOException {
+    SectorRange range = SectorRange.coveringBytes(offset, length);
+    List<Leg> others;
+    gate.enter();
+    try {
+      others =
+          members.readable().stream().filter(leg -> leg.member() != reporter.member()).toList();
+      if (!others.isEmpty() && others.stream().allMatch(leg -> Legs.isHole(leg, range))) {
+        return true;
+      }
+    } finally {
+      gate.exit();
+    }
+    if (isShared) {
+      // Another node's write may have superseded the checksums, so they can only raise a doubt.
+      return others.isEmpty()
+          && !LastKnownChecksums.read(kept, range).unmarked().contradictsZeroes();
+    }
+    BlockValues values = kept.lookup().expected(range, true);
+    return !values.contradictsZeroes() && (others.isEmpty() || Blocks.areAllKnown(values));
+  }
+
+  /** A member that cannot report its extents is assumed to hold data everywhere. */
+  private List<Extent> query(Leg leg, long offset, long length) throws IOException {
+    gate.enter();
+    try {
+      return leg.member().extents(offset, length);
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      return List.of(new Extent(length, false, false));
+    } finally {
+      gate.exit();
+    }
+  }
+}

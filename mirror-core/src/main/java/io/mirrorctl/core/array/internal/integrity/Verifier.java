@@ -1,0 +1,407 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.ReadRepair;
+import io.mirrorctl.core.array.internal.io.ReplacementCheck;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+import java.util.function.Predicate;
+
+/**
+ * Compares the members with valid checksums, repairs corrupt copies (invariant I14), and records
+ * what remains in the {@link DamageLog}.
+ *
+ * <ul>
+ *   <li>If a member matches, the others are rewritten from it.
+ *   <li>If none matches and all readable copies are equal, the checksum itself may be wrong.
+ *       Clients receive the data, and the block is reported as damaged.
+ *   <li>If none matches and the copies differ, clients receive an error.
+ * </ul>
+ *
+ * <p>In the last two cases the checksum is kept, because an offline member may hold the correct
+ * data.
+ *
+ * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
+ */
+public final class Verifier implements ReplacementCheck {
+  private final ArrayAccess access;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final ClusterPort cluster;
+  private final MemberImages.Reader reader;
+  private final ChecksumLookup lookup;
+  private final WrongData wrongData;
+
+  Verifier(
+      ArrayAccess access,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      MemberImages.Reader reader,
+      ChecksumLookup lookup,
+      WrongData wrongData) {
+    this.access = access;
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.cluster = cluster;
+    this.reader = reader;
+    this.lookup = lookup;
+    this.wrongData = wrongData;
+  }
+
+  /**
+   * What checksums say about copies.
+   *
+   * @param values those that count
+   * @param wrong by block, the members that do not match
+   */
+  public record Judgement(BlockValues values, SortedMap<Long, List<Leg>> wrong) {}
+
+  /** Judges by the values that count. */
+  public Judgement judge(MemberImages copies) throws IOException {
+    BlockValues values = lookup.proven(copies.range(), false);
+    if (cluster.isShared() && !copies.contradicting(values).isEmpty()) {
+      values = lookup.proven(copies.range(), true);
+    }
+    return new Judgement(values, copies.contradicting(values));
+  }
+
+  /** Reads at most one read unit from all in-sync members. */
+  MemberImages read(SectorRange range) throws IOException {
+    return reader.read(range, false);
+  }
+
+  /** Verifies and repairs at most one read unit. */
+  void mend(SectorRange range) throws IOException {
+    try (MemberImages copies = read(range)) {
+      if (!copies.contradicting(lookup.expected(range)).isEmpty()) {
+        mend(copies, judge(copies));
+      }
+    }
+  }
+
+  /** Repairs corrupt copies in the images and, unless the array is read-only, on the members. */
+  public void mend(MemberImages copies, Judgement judgement) throws IOException {
+    Map<Long, ByteBuffer> correct = new HashMap<>();
+    for (long block : judgement.wrong().keySet()) {
+      correctCopy(block, copies.copiesOf(block), judgement.values().get(block))
+          .ifPresent(data -> correct.put(block, data));
+    }
+    LongPredicate isUnresolved =
+        block -> judgement.wrong().containsKey(block) && !correct.containsKey(block);
+    for (SectorRange run :
+        Blocks.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
+      wrongData.unresolved(run, false);
+    }
+    for (SectorRange run :
+        Blocks.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b))).ranges()) {
+      wrongData.unresolved(run, true);
+    }
+    for (Leg leg : copies.images().keySet()) {
+      for (SectorRange run : copies.deviations(leg, correct)) {
+        wrongData.found(leg.member(), run, replace(copies, leg, run, correct));
+      }
+    }
+    record(copies, judgement.values());
+  }
+
+  /**
+   * A valid checksum proves that the block is unchanged, so even a returning member may supply it.
+   */
+  private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
+      throws IOException {
+    Optional<Leg> source = SourceChoice.matching(inSync, checksum);
+    if (source.isPresent()) {
+      return source.map(inSync::get);
+    }
+    Map<Leg, ByteBuffer> recovering = readRecovering(block);
+    return SourceChoice.matching(recovering, checksum).map(recovering::get);
+  }
+
+  /** Reads a block from the members that are being rebuilt. */
+  Map<Leg, ByteBuffer> readRecovering(long block) throws IOException {
+    return readBlock(block, Leg::isRecovering);
+  }
+
+  /** Members that cannot read the block are omitted. */
+  private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
+    Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
+    long offset = block * BLOCK_BYTES;
+    gate.enter();
+    try {
+      for (Leg leg : members.current().receiving()) {
+        if (wanted.test(leg)
+            && !members.isCondemned(leg.member())
+            && leg.member().canRead(offset, BLOCK_BYTES)) {
+          ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
+          if (Legs.attempt(leg, _ -> leg.member().read(offset, data.duplicate())).isEmpty()) {
+            copies.put(leg, data);
+          }
+        }
+      }
+    } finally {
+      gate.exit();
+    }
+    return copies;
+  }
+
+  /**
+   * Verifies the data that is about to replace unreadable sectors of one block, and corrects it if
+   * another member matches the checksum.
+   *
+   * @return false if the data is corrupt, so that the unreadable copy may be the only correct one
+   */
+  @Override
+  public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException {
+    long block = offset / BLOCK_BYTES;
+    SectorRange range = Blocks.sectorsOf(block);
+    int checksum = lookup.proven(range, false).get(block);
+    if (checksum == BlockValues.NONE || BlockValues.of(offset, data).get(block) == checksum) {
+      return true;
+    }
+    checksum = lookup.proven(range, true).get(block);
+    Map<Leg, ByteBuffer> copies =
+        readBlock(block, leg -> leg.isInSync() && !unreadable.contains(leg.member()));
+    if (checksum == BlockValues.NONE || copies.isEmpty()) {
+      return true;
+    }
+    Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
+    correct.ifPresentOrElse(
+        copy -> Blocks.copyOverlap(range.startBytes(), copy, offset, data),
+        () ->
+            wrongData.damage.compared(
+                BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
+    return correct.isPresent();
+  }
+
+  /** Updates the damage log with the current state of the images, given their valid checksums. */
+  public void record(MemberImages copies, BlockValues values) {
+    SectorRange range = copies.range();
+    SortedMap<Long, List<Leg>> wrong = copies.contradicting(values);
+    int count = copies.images().size();
+    if ((count == 0 && !copies.isHole())
+        || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
+      return;
+    }
+    BadBlockLog damaged =
+        Blocks.where(range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
+    // Members are expected to differ where a resync is pending.
+    BadBlockLog differing =
+        Blocks.where(
+            range,
+            block ->
+                !copies.areEqualAt(block)
+                    && !bitmap.mayDiffer(
+                        Blocks.sectorsOf(block).start() / bitmap.geometry().chunkSectors()));
+    wrongData.damage.compared(
+        BadBlockLog.of(range),
+        Blocks.where(range, block -> values.get(block) != BlockValues.NONE),
+        damaged,
+        differing.without(damaged));
+  }
+
+  /**
+   * Replaces blocks in a member's image, and returns whether they were also written to the member.
+   */
+  boolean replace(MemberImages copies, Leg leg, SectorRange run, Map<Long, ByteBuffer> data)
+      throws IOException {
+    for (long block : Blocks.within(run)) {
+      copies.blocks(leg, block, 1).put(data.get(block).duplicate());
+    }
+    try {
+      return !access.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
+    } finally {
+      wrongData.stamps.changed(run);
+    }
+  }
+
+  /**
+   * Needs no bit: if it is cut off, the value still shows which member is wrong. A member that does
+   * not keep what it gets is failed.
+   */
+  private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
+    Optional<Legs.Failure> failure;
+    gate.enter();
+    try {
+      Optional<Leg> leg = members.readable(member);
+      if (leg.isEmpty()) {
+        return false;
+      }
+      failure = Legs.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
+    } finally {
+      gate.exit();
+    }
+    if (failure.isPresent()) {
+      writes.lose(failure.get());
+      members.awaitSettled();
+    }
+    return failure.isEmpty();
+  }
+
+  /**
+   * Puts the right data into a client's buffer, for all blocks that have a value.
+   *
+   * @param blocks whole ones, of at most a read unit, that the buffer has all or a part of
+   * @param offset where the buffer's position is in the array
+   * @throws DeviceException if the members differ, and none matches
+   */
+  void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+    for (SectorRange part : members.current().alike(BadBlockLog.of(blocks))) {
+      try (MemberImages copies = reader.read(part, false)) {
+        Judgement judgement = judge(copies);
+        mend(copies, judgement);
+        long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
+        for (long block = Math.ceilDiv(part.startBytes(), BLOCK_BYTES); block < end; block++) {
+          if (judgement.values().get(block) != BlockValues.NONE && !copies.images().isEmpty()) {
+            hand(copies, block, offset, into);
+          }
+        }
+      }
+    }
+  }
+
+  /** The images are mended: they differ only where no member matches. */
+  private static void hand(MemberImages copies, long block, long offset, ByteBuffer into)
+      throws DeviceException {
+    long start = block * BLOCK_BYTES;
+    if (!copies.areEqualAt(block)) {
+      throw new DeviceException(
+          IoFailure.MEDIUM,
+          "sectors %s differ between the disks, and none matches its checksum"
+              .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
+    }
+    ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
+    Blocks.copyOverlap(start, right, offset, into);
+  }
+
+  /**
+   * Counts the blocks that did not match their checksums since the array was assembled, and reports
+   * them: one event a minute for each kind and disk.
+   *
+   * <p>Threading: any thread.
+   */
+  public static final class WrongData {
+    private static final System.Logger LOG = System.getLogger(Verifier.class.getName());
+    private static final long QUIET_NANOS = TimeUnit.MINUTES.toNanos(1);
+
+    private final String name;
+    private final Consumer<ArrayEvent> events;
+    private final Ticker ticker;
+    private final Map<String, Long> byDisk = new TreeMap<>();
+    private final Map<List<Object>, Long> lastReported = new HashMap<>();
+    private long unresolved;
+
+    private final DamageLog damage;
+    private final ChangeStamps stamps = new ChangeStamps();
+
+    WrongData(String name, Consumer<ArrayEvent> events, Ticker ticker, DamageLog damage) {
+      this.damage = damage;
+      this.name = name;
+      this.events = events;
+      this.ticker = ticker;
+    }
+
+    public ChangeStamps stamps() {
+      return stamps;
+    }
+
+    /** Counts a block that a member returned corrupt once, and correctly when it was read again. */
+    void misread(Member member, SectorRange range) {
+      found(member, range, false);
+      if (isDue(List.of("misread", member.disk()))) {
+        LOG.log(
+            System.Logger.Level.WARNING,
+            "{0}: {1} returned data that did not match its checksum at sectors {2}, but a second read was correct; check the cable, the controller and the memory",
+            name,
+            member.disk(),
+            range);
+      }
+    }
+
+    /** Counts blocks that were corrupt on one member and correct on another. */
+    void found(Member member, SectorRange range, boolean isCorrected) {
+      String disk = member.disk();
+      damage.countWrongBlocks(member.uuid(), blocks(range));
+      synchronized (this) {
+        byDisk.merge(disk, blocks(range), Long::sum);
+      }
+      if (isCorrected) {
+        report(new ArrayEvent.WrongDataCorrected(disk, range), disk);
+      }
+    }
+
+    /** No disk matches there. */
+    void unresolved(SectorRange range, boolean disksDiffer) {
+      synchronized (this) {
+        unresolved += blocks(range);
+      }
+      report(
+          disksDiffer ? new ArrayEvent.WrongData(range) : new ArrayEvent.ChecksumMismatch(range),
+          "");
+    }
+
+    private static long blocks(SectorRange range) {
+      return range.lengthBytes() / ChecksumArea.BLOCK_BYTES;
+    }
+
+    private void report(ArrayEvent event, String disk) {
+      if (isDue(List.of(event.getClass(), disk))) {
+        events.accept(event);
+      }
+    }
+
+    private synchronized boolean isDue(List<Object> kind) {
+      long now = ticker.read();
+      if (now - lastReported.getOrDefault(kind, now - QUIET_NANOS) < QUIET_NANOS) {
+        return false;
+      }
+      lastReported.put(kind, now);
+      return true;
+    }
+
+    synchronized ImmutableMap<String, Long> byDisk() {
+      return ImmutableMap.copyOf(byDisk);
+    }
+
+    synchronized long unresolved() {
+      return unresolved;
+    }
+  }
+}

@@ -1,0 +1,88 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.collect.Range;
+import com.google.common.collect.RangeSet;
+import com.google.common.collect.TreeRangeSet;
+import io.mirrorctl.core.block.SectorRange;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+
+/**
+ * Remembers this node's writes to sectors that another node has recently examined. That node's
+ * findings arrive seconds later, and are obsolete where this node has written in the meantime.
+ * Findings are made only inside a window, so a write after the end of the window supersedes them.
+ *
+ * <p>Threading: any thread; no method blocks.
+ */
+final class WritesAfterWindows {
+  /** A finding takes at most one sweep to be saved and one to be read. */
+  private static final int SWEEPS = 4;
+
+  /** Further writes are ignored, which can only leave an obsolete finding listed. */
+  private static final int MAX_RANGES = 4096;
+
+  /** The windows that ended during one sweep interval, and the later writes to them. */
+  private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
+    Interval() {
+      this(TreeRangeSet.create(), TreeRangeSet.create());
+    }
+  }
+
+  /** The newest interval comes first. */
+  private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
+
+  private volatile boolean isWatching;
+
+  /** Notes that another node has replaced its windows. */
+  synchronized void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
+    for (SectorRange range : before) {
+      intervals.getFirst().examined.add(of(range));
+      isWatching = true;
+    }
+    after.forEach(this::examining);
+  }
+
+  /** Notes that new findings in this range are more recent than all writes so far. */
+  synchronized void examining(SectorRange range) {
+    for (Interval interval : intervals) {
+      interval.examined.remove(of(range));
+      interval.written.remove(of(range));
+    }
+  }
+
+  void written(SectorRange range) {
+    if (!isWatching) {
+      return;
+    }
+    synchronized (this) {
+      for (Interval interval : intervals) {
+        if (interval.written.asRanges().size() < MAX_RANGES) {
+          interval.written.addAll(interval.examined.subRangeSet(of(range)));
+        }
+      }
+    }
+  }
+
+  /** Returns the listed sectors that this node has rewritten. */
+  synchronized List<SectorRange> rewrittenAmong(RangeSet<Long> listed) {
+    return intervals.stream()
+        .flatMap(interval -> interval.written.asRanges().stream())
+        .filter(listed::intersects)
+        .map(range -> new SectorRange(range.lowerEndpoint(), range.upperEndpoint()))
+        .toList();
+  }
+
+  /** Starts the next sweep interval. */
+  synchronized void tick() {
+    intervals.addFirst(new Interval());
+    if (intervals.size() > SWEEPS) {
+      intervals.removeLast();
+    }
+    isWatching = intervals.stream().anyMatch(interval -> !interval.examined.isEmpty());
+  }
+
+  private static Range<Long> of(SectorRange range) {
+    return Range.closedOpen(range.start(), range.end());
+  }
+}

@@ -1,0 +1,199 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Pieces;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * Carries out requests of any alignment by requests of whole sectors of the members. A sector that
+ * is written in part is read, changed and written under the range lock, which is right only because
+ * no other node writes these members.
+ */
+public final class AlignedRequests {
+  /** Requests that are not aligned are copied, so much at a time. */
+  private static final long COPIED_BYTES = 4L << 20;
+
+  private final ArrayData data;
+  private final RangeLock ranges;
+  private final AlignedBuffers buffers = AlignedBuffers.shared();
+
+  public AlignedRequests(RangeLock ranges, ArrayData data) {
+    this.data = data;
+    this.ranges = ranges;
+  }
+
+  void read(long offset, ByteBuffer into) throws IOException {
+    data.checkRequest(offset, into.remaining());
+    if (!data.readsHoldRanges()) {
+      read(offset, into, false);
+      return;
+    }
+    try (var hold = ranges.acquire(data.verifier().toHold(offset, into.remaining()))) {
+      if (data.isAligned(offset, into.remaining())) {
+        data.read(offset, into, hold);
+      } else {
+        read(offset, into, true);
+      }
+    }
+  }
+
+  private void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+    if (data.isAligned(offset, into.remaining())) {
+      data.read(offset, into, rangeHeld);
+      return;
+    }
+    Pieces.forEach(
+        offset,
+        offset + into.remaining(),
+        COPIED_BYTES,
+        (at, piece) -> {
+          long start = data.alignDown(at);
+          int skip = (int) (at - start);
+          ByteBuffer around = buffers.acquire((int) (data.alignUp(at + piece) - start));
+          try {
+            data.read(start, around, rangeHeld);
+            into.put(around.position(skip).limit(skip + (int) piece));
+          } finally {
+            buffers.release(around);
+          }
+        });
+  }
+
+  void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    data.checkRequest(offset, from.remaining());
+    writePart(offset, from, durability(options));
+  }
+
+  private void writePart(long offset, ByteBuffer from, Set<WriteOption> durability)
+      throws IOException {
+    int length = from.remaining();
+    if (length == 0) {
+      return;
+    }
+    data.guard().verifyBeforeWrite(offset, length);
+    if (data.isAligned(offset, length) && data.write(offset, from, durability)) {
+      return;
+    }
+    int start = from.position();
+    Pieces.forEach(
+        offset,
+        offset + length,
+        COPIED_BYTES,
+        (at, piece) ->
+            writeAround(at, from.slice(start + (int) (at - offset), (int) piece), durability));
+    from.position(from.limit());
+  }
+
+  /** Reads the sectors that are written in part, so that all are written whole. */
+  private void writeAround(long offset, ByteBuffer from, Set<WriteOption> durability)
+      throws IOException {
+    boolean _ =
+        rewrite(
+            offset,
+            from.remaining(),
+            held -> {
+              held.put(from);
+              return true;
+            },
+            durability);
+  }
+
+  /** All sectors that it touches, however large they are when the range is there. */
+  public static SectorRange blocks(long offset, long length) {
+    long start = blockDown(offset);
+    return SectorRange.coveringBytes(start, blockUp(offset + length) - start);
+  }
+
+  private static long blockDown(long offset) {
+    return offset & -LargestSector.MOST_BYTES;
+  }
+
+  private static long blockUp(long offset) {
+    return blockDown(offset + LargestSector.MOST_BYTES - 1);
+  }
+
+  /** See {@link BlockDevice#update}; of all the sectors that it touches. */
+  boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
+      throws IOException {
+    data.checkRequest(offset, length);
+    data.guard().verifyBeforeWrite(offset, length);
+    return length > 0 && rewrite(offset, length, update, durability(options));
+  }
+
+  private boolean rewrite(
+      long offset, int length, BlockDevice.Update update, Set<WriteOption> durability)
+      throws IOException {
+    try (var hold = ranges.acquire(blocks(offset, length))) {
+      long start = data.alignDown(offset);
+      int span = (int) (data.alignUp(offset + length) - start);
+      ByteBuffer around = buffers.acquire(span);
+      try {
+        data.read(start, around, hold);
+        boolean written = update.apply(around.slice((int) (offset - start), length));
+        if (written) {
+          data.writeHeld(start, around.position(0).limit(span), durability);
+        }
+        return written;
+      } finally {
+        buffers.release(around);
+      }
+    }
+  }
+
+  void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    data.checkRequest(offset, length);
+    if (options.contains(WriteOption.FAST_ONLY)
+        && !data.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
+      throw new DeviceException(IoFailure.NOT_SUPPORTED, "a member does not support fast zeroing");
+    }
+    Set<WriteOption> each = new HashSet<>(options);
+    each.remove(WriteOption.FAST_ONLY);
+    zero(offset, length, options, (start, end) -> data.writeZeroes(start, end, each));
+  }
+
+  /**
+   * Makes the range read as zeroes, whatever the members can do by now: they must stay equal, and
+   * clients that were offered discards may assume that discarded ranges read as zeroes.
+   */
+  void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    data.checkRequest(offset, length);
+    zero(offset, length, options, (start, end) -> data.discard(start, end, durability(options)));
+  }
+
+  /** Zeroes whole blocks, from the first offset up to the other. */
+  private interface Zeroing {
+    void run(long start, long end) throws IOException;
+  }
+
+  private void zero(long offset, long length, Set<WriteOption> options, Zeroing whole)
+      throws IOException {
+    long start = Math.min(blockUp(offset), offset + length);
+    long end = Math.max(blockDown(offset + length), start);
+    writePart(offset, ByteBuffer.allocate((int) (start - offset)), durability(options));
+    whole.run(start, end);
+    writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
+  }
+
+  /** For an unaligned request, reports that data may be everywhere. */
+  List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
+    data.checkRequest(offset, length);
+    return data.isAligned(offset, length)
+        ? data.extents(offset, length)
+        : List.of(new BlockDevice.Extent(length, false, false));
+  }
+
+  private static Set<WriteOption> durability(Set<WriteOption> options) {
+    return options.contains(WriteOption.DURABLE) ? WriteOption.ONLY_DURABLE : WriteOption.NONE;
+  }
+}

@@ -1,0 +1,510 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.Pieces;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.atomic.LongAdder;
+
+/**
+ * What happens to a client's request. A write takes its place among overlapping ones, has its bits
+ * durable, goes to all receiving members in parallel, and is acknowledged when none of its losses
+ * is unrecorded; a read goes to the member that {@link ReaderChoice} names.
+ *
+ * <p>Units: bytes of the array. Reads and writes are of whole sectors of the members: {@link
+ * AlignedRequests} makes them so.
+ */
+public final class ArrayData {
+  private static final int MAX_EXTENTS = 1024;
+
+  /** Longest range that one change of many bytes holds at a time. */
+  private static final long PIECE_BYTES = 64L << 20;
+
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final RangeLock ranges;
+  private final MemberWrites writes;
+  private final ReadRepair repair;
+  private final DataVerifier verifier;
+  private final ReaderChoice readers;
+  private final ResyncGuard guard;
+  private final MisreadCheck misreads;
+  private final ExtentReader extents;
+  private final WriteIntentBitmap bitmap;
+  private final LargestSector unit;
+  private final CountedWrite.Account account;
+  private final LongAdder requests = new LongAdder();
+
+  private volatile boolean refusing;
+
+  /** Bytes that clients have of the array, if that is not all; see {@code AtomicWrites}. */
+  private volatile long clientBytes = Long.MAX_VALUE;
+
+  public ArrayData(
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      LargestSector unit,
+      CountedWrite.Account account,
+      ReaderChoice readers,
+      ReadRepair repair,
+      DataVerifier verifier,
+      ResyncGuard guard,
+      MisreadCheck misreads,
+      ExtentReader extents) {
+    this.members = members;
+    this.gate = gate;
+    this.ranges = ranges;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.unit = unit;
+    this.account = account;
+    this.readers = readers;
+    this.repair = repair;
+    this.verifier = verifier;
+    this.guard = guard;
+    this.misreads = misreads;
+    this.extents = extents;
+  }
+
+  /** What clients have of the array. */
+  long sizeBytes() {
+    return Math.min(clientBytes, wholeBytes());
+  }
+
+  /** All of the array. */
+  public long wholeBytes() {
+    return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
+  }
+
+  /** From now on clients have only so much, and no read of theirs sees a write half done. */
+  public void endAt(long bytes) {
+    clientBytes = bytes;
+  }
+
+  /** Clients have all of the array again. */
+  public void endWithMembers() {
+    clientBytes = Long.MAX_VALUE;
+  }
+
+  /** Whether reads take their ranges, as writes do. */
+  boolean readsHoldRanges() {
+    return clientBytes != Long.MAX_VALUE;
+  }
+
+  ReadRepair repair() {
+    return repair;
+  }
+
+  public DataVerifier verifier() {
+    return verifier;
+  }
+
+  ResyncGuard guard() {
+    return guard;
+  }
+
+  MisreadCheck misreads() {
+    return misreads;
+  }
+
+  public long requests() {
+    return requests.sum();
+  }
+
+  /** From now on writes of every kind fail; returns when those under way have ended. */
+  public void refuseWrites() throws IOException {
+    refusing = true;
+    ranges.acquire(new SectorRange(0, Long.MAX_VALUE)).close();
+  }
+
+  /** For a caller that has its range, and so is waited for. */
+  public void checkNotStopping() throws DeviceException {
+    if (refusing) {
+      throw new DeviceException(IoFailure.CLOSED, "the array is being stopped");
+    }
+  }
+
+  /** Refuses what is not inside the array, and counts the request. */
+  public void checkRequest(long offset, long length) throws IOException {
+    checkNotInterrupted();
+    gate.checkOpen();
+    if (!isInside(offset, length)) {
+      throw outside(offset, length);
+    }
+    counted();
+  }
+
+  /** A request has begun. */
+  void counted() {
+    requests.increment();
+  }
+
+  boolean isInside(long offset, long length) {
+    return offset >= 0 && length >= 0 && offset <= sizeBytes() - length;
+  }
+
+  /** Rises when a write has left the members of unknown equality, before its range is let go. */
+  long failedWrites() {
+    return account.failed().get();
+  }
+
+  private static void checkNotInterrupted() throws InterruptedIOException {
+    if (Thread.currentThread().isInterrupted()) {
+      throw new InterruptedIOException("interrupted before a request to the array");
+    }
+  }
+
+  private DeviceException outside(long offset, long length) {
+    return new DeviceException(
+        IoFailure.INVALID,
+        "%d bytes at %d are not inside the array of %d bytes"
+            .formatted(length, offset, sizeBytes()));
+  }
+
+  public boolean isAligned(long offset, long length) {
+    return ((offset | length) & (unit.bytes() - 1)) == 0;
+  }
+
+  public long alignDown(long offset) {
+    return offset & -unit.bytes();
+  }
+
+  public long alignUp(long offset) {
+    int bytes = unit.bytes(); // once, as it may rise
+    return (offset + bytes - 1) & -bytes;
+  }
+
+  /**
+   * Reads from the members that {@link ReaderChoice} names, or with the help of others, and
+   * verifies what it has read.
+   *
+   * @param rangeHeld the caller has the {@linkplain DataVerifier#toHold range} already
+   */
+  public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+    ByteBuffer all = into.duplicate();
+    SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
+    long failedBefore = failedWrites();
+    long stamp = misreads.stamp(range);
+    if (!guard.awaitsResync(range)) {
+      List<ReaderChoice.Part> sources = readParts(offset, into, rangeHeld);
+      if (rangeHeld || !mayHaveSeenWrite(range, failedBefore)) {
+        misreads.verify(offset, all, rangeHeld, sources, stamp);
+        return;
+      }
+    }
+    try (var _ = rangeHeld ? null : ranges.acquire(verifier.toHold(offset, all.remaining()))) {
+      var _ = readParts(offset, into.position(all.position()), true);
+      guard.reconcile(offset, all);
+      verifier.verify(offset, all, true);
+    }
+  }
+
+  /** See {@link ResyncGuard#mayHaveSeenWrite}. */
+  boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
+    return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
+  }
+
+  /** Reads under a range lock, which is released temporarily if a shared array needs a repair. */
+  void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
+    ByteBuffer all = into.duplicate();
+    read(offset, into, true);
+    if (verifier.verifyHeld(hold, offset, all)) {
+      read(offset, all, true);
+    }
+  }
+
+  /** Reads into a new buffer, for a caller that holds the range. */
+  public ByteBuffer readHeld(long offset, int length) throws IOException {
+    ByteBuffer read = ByteBuffer.allocate(length);
+    read(offset, read, true);
+    return read.flip();
+  }
+
+  /** Returns the parts that were read without an error, with their members. */
+  private List<ReaderChoice.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
+      throws IOException {
+    List<ReaderChoice.Part> sources = new ArrayList<>(1);
+    long at = offset;
+    int end = into.limit();
+    boolean raced = false;
+    while (into.hasRemaining()) {
+      Legs.Failure failure = null;
+      ReaderChoice.Part part;
+      boolean owed = false;
+      int start = into.position();
+      gate.enter();
+      try {
+        long failedBefore = failedWrites();
+        MemberSet set = members.current();
+        part = readers.parts(set, at, into.remaining(), 1, raced).getFirst();
+        int from = into.position();
+        into.limit(from + (int) part.length());
+        try {
+          part.leg().member().read(at, into, !raced && readers.isElsewhere(set, part));
+          raced = !raced && isRaced(set, part, failedBefore);
+          if (raced) {
+            into.position(from).limit(end);
+            continue;
+          }
+          owed = members.isUnsettled() && readers.mayBeUndone(set, part);
+        } catch (InterruptedIOException e) {
+          throw e;
+        } catch (LateException e) {
+          into.position(from).limit(end);
+          continue;
+        } catch (IOException e) {
+          into.position(from);
+          failure = new Legs.Failure(part.leg(), e);
+        }
+        into.limit(end);
+      } finally {
+        gate.exit();
+      }
+      if (failure != null) {
+        repair.read(failure, at, slice(into, (int) part.length()), rangeHeld);
+        into.position(into.position() + (int) part.length());
+      } else if (owed) {
+        members.awaitSettled();
+        into.position(start); // the change that settled it may have undone what was read
+        continue;
+      } else {
+        sources.add(part);
+      }
+      at += part.length();
+    }
+    return sources;
+  }
+
+  /**
+   * Whether a write began, or failed, while this was read from a member that a resync would not
+   * copy from.
+   */
+  boolean isRaced(MemberSet set, ReaderChoice.Part part, long failedBefore) throws IOException {
+    if (readers.isSettled(set, part.offset(), part.length()) && failedWrites() == failedBefore) {
+      return false;
+    }
+    ReaderChoice.Part unsettled =
+        readers.parts(set, part.offset(), part.length(), 1, true).getFirst();
+    return unsettled.leg().member() != part.leg().member() || unsettled.length() < part.length();
+  }
+
+  private static ByteBuffer slice(ByteBuffer buffer, int length) {
+    return buffer.slice(buffer.position(), length);
+  }
+
+  /**
+   * What was written over a lost sector is to be there after a power cut. While members may differ,
+   * the logs on disk stay as they are: readers and the resync go by them.
+   */
+  private void recordMended() throws IOException {
+    if (members.current().isAnyMended() && bitmap.neededChunks() == 0) {
+      members.recordMended();
+    }
+  }
+
+  /** Each part is described by the member that it would be read from. */
+  List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
+    List<BlockDevice.Extent> all = new ArrayList<>();
+    List<ReaderChoice.Part> parts;
+    try {
+      parts = readers.parts(members.current(), offset, length, MAX_EXTENTS, false);
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      return List.of(new BlockDevice.Extent(length, false, false)); // a read will find out
+    }
+    for (ReaderChoice.Part part : parts) {
+      all.addAll(extents.of(part));
+      long covered = all.stream().mapToLong(BlockDevice.Extent::length).sum();
+      if (covered < part.offset() + part.length() - offset || all.size() > MAX_EXTENTS) {
+        break;
+      }
+    }
+    return all;
+  }
+
+  /**
+   * Writes under the range lock.
+   *
+   * @return false, and nothing is written, if it is not of whole sectors any more
+   */
+  boolean write(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
+    try (var _ = ranges.acquire(SectorRange.coveringBytes(offset, from.remaining()))) {
+      if (!isAligned(offset, from.remaining())) {
+        return false;
+      }
+      writeHeld(offset, from, durability);
+    }
+    from.position(from.limit());
+    return true;
+  }
+
+  /** The same for a caller that has the range already. */
+  void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
+    boolean durable = durability.contains(WriteOption.DURABLE);
+    var write = new Legs.Write(offset, from, durable);
+    try {
+      change(offset, from.remaining(), durability, verifier.writing(write), write);
+    } finally {
+      write.bytes().unpin();
+    }
+  }
+
+  /**
+   * Writes durably, anywhere in the array, what belongs to a change that has begun: neither the end
+   * of its client nor a stop of the array keeps it from its own. The caller has the range.
+   */
+  public void goOnWriting(long offset, ByteBuffer from) throws IOException {
+    goOnWriting(offset, from, true);
+  }
+
+  /** The same, durable only if it is to be. */
+  void goOnWriting(long offset, ByteBuffer from, boolean durable) throws IOException {
+    SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
+    var write = new Legs.Write(offset, from, durable);
+    try {
+      change(range, MemberWrite.Durable.of(durable), verifier.writing(write), write);
+    } finally {
+      write.bytes().unpin();
+    }
+  }
+
+  /** Writes zeroes from the first offset up to the other, in blocks of any member. */
+  void writeZeroes(long start, long end, Set<WriteOption> options) throws IOException {
+    zero(start, end, options, Member::writeZeroes);
+  }
+
+  /** Discards from the first offset up to the other, which then reads as zeroes. */
+  void discard(long start, long end, Set<WriteOption> durability) throws IOException {
+    zero(start, end, durability, Member::discard);
+  }
+
+  void flush() throws IOException {
+    checkNotInterrupted();
+    writes.flush();
+    bitmap.flushed();
+    recordMended();
+  }
+
+  /** See {@link MemberWrites#losses}. */
+  long losses() {
+    return writes.losses();
+  }
+
+  boolean everyMemberHas(DeviceFeature feature) {
+    return members.current().receiving().stream()
+        .allMatch(leg -> leg.member().device().features().contains(feature));
+  }
+
+  private interface Zeroing {
+    void on(Member member, long offset, long length, Set<WriteOption> options) throws IOException;
+  }
+
+  private void zero(long start, long end, Set<WriteOption> options, Zeroing how)
+      throws IOException {
+    Pieces.forEach(
+        start,
+        end,
+        PIECE_BYTES,
+        (at, piece) -> {
+          SectorRange range = SectorRange.coveringBytes(at, piece);
+          try (var _ = ranges.acquire(range)) {
+            Runnable note = verifier.zeroing(range);
+            change(at, piece, options, note, leg -> how.on(leg.member(), at, piece, options));
+          }
+        });
+  }
+
+  /** The range is held by the caller. */
+  private void change(
+      long offset,
+      long length,
+      Set<WriteOption> options,
+      Runnable note,
+      Legs.LegOperation operation)
+      throws IOException {
+    checkNotStopping();
+    change(
+        insideArray(offset, length, sizeBytes()),
+        MemberWrite.Durable.of(options.contains(WriteOption.DURABLE)),
+        note,
+        operation);
+  }
+
+  private void change(
+      SectorRange range, MemberWrite.Durable durable, Runnable note, Legs.LegOperation operation)
+      throws IOException {
+    CountedWrite write = CountedWrite.start(range, note, bitmap, account);
+    try {
+      ClientLease.check();
+      writes.write(write.range(), durable, () -> write.end(false), operation).toAcknowledge();
+      recordMended();
+      write.done();
+    } catch (ClientLease.OverException e) {
+      write.end(true);
+      throw e;
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      write.failed(e);
+      throw e;
+    } finally {
+      write.end(false);
+    }
+  }
+
+  /** A write in whose range the caller has, to be counted; empty if it must not begin. */
+  Optional<CountedWrite> toCount(Legs.Write write) {
+    long offset = write.offset();
+    int length = write.bytes().length();
+    try {
+      return refusing || !isAligned(offset, length)
+          ? Optional.empty()
+          : Optional.of(
+              new CountedWrite(
+                  insideArray(offset, length, sizeBytes()),
+                  verifier.writing(write),
+                  bitmap,
+                  account));
+    } catch (DeviceException e) {
+      return Optional.empty(); // an ordinary write says the same
+    }
+  }
+
+  /**
+   * The array's sectors in this range, which may end in the last sector's unit, past the array's
+   * end. Looked at again here, as the array may have become smaller since the request came.
+   *
+   * @param end where the array ends for the caller
+   */
+  private SectorRange insideArray(long offset, long length, long end) throws DeviceException {
+    SectorRange range = SectorRange.coveringBytes(offset, length);
+    if (range.startBytes() >= end || alignUp(end) < offset + length) {
+      throw outside(offset, length);
+    }
+    return new SectorRange(range.start(), Math.min(range.end(), end / SectorRange.SECTOR_BYTES));
+  }
+}

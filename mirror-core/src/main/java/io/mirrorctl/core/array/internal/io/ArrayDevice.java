@@ -1,0 +1,207 @@
+package io.mirrorctl.core.array.internal.io;
+
+import com.google.common.collect.Sets;
+import com.google.common.primitives.Ints;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Set;
+
+/**
+ * The block device through which clients use an array. Requests are always aligned to the members'
+ * sectors if the array is shared, and to md's logical block size if the superblocks record one.
+ */
+public final class ArrayDevice implements BlockDevice {
+  private static final int MAX_REQUEST_BYTES = 32 << 20;
+  private static final int PREFERRED_BYTES = 4096;
+
+  private final String name;
+  private final ArrayData data;
+  private final AlignedRequests requests;
+  private final StartedRequests started;
+  private final AtomicWriter atomic;
+  private final List<ReadOverlay> cutOff;
+  private final BlockSizes sizes;
+  private final boolean readOnly;
+
+  /**
+   * @param cutOff what readers see in place of what is there
+   * @param alignment the alignment in bytes to require in addition, or 1 for none
+   */
+  public ArrayDevice(
+      ArrayAccess access,
+      SectorSize sectorSize,
+      LargestSector unit,
+      ClusterPort cluster,
+      ArrayData data,
+      AlignedRequests requests,
+      StartedRequests started,
+      AtomicWriter atomic,
+      List<? extends ReadOverlay> cutOff,
+      int alignment) {
+    int unitBytes = unit.bytes();
+    int minimum =
+        Ints.max(alignment, sectorSize.logicalBlockSize(), cluster.isShared() ? unitBytes : 1);
+    this.name = access.name();
+    this.data = data;
+    this.atomic = atomic;
+    this.cutOff = List.copyOf(cutOff);
+    this.requests = requests;
+    this.started = started;
+    this.sizes = new BlockSizes(minimum, Math.max(unitBytes, PREFERRED_BYTES), MAX_REQUEST_BYTES);
+    this.readOnly = access.isReadOnly();
+  }
+
+  @Override
+  public String name() {
+    return name;
+  }
+
+  @Override
+  public long sizeBytes() {
+    return data.sizeBytes() & -sizes.minimum();
+  }
+
+  @Override
+  public BlockSizes blockSizes() {
+    return sizes;
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    EnumSet<DeviceFeature> features = EnumSet.of(DeviceFeature.SHARED_FLUSH);
+    if (readOnly) {
+      features.add(DeviceFeature.READ_ONLY);
+      return Sets.immutableEnumSet(features);
+    }
+    if (data.everyMemberHas(DeviceFeature.DISCARD_ZEROES)) {
+      features.add(DeviceFeature.DISCARD);
+      features.add(DeviceFeature.DISCARD_ZEROES);
+    }
+    if (atomic.arePossible()) {
+      features.add(DeviceFeature.ATOMIC_WRITES);
+    }
+    if (data.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
+      features.add(DeviceFeature.FAST_ZEROES);
+    }
+    return Sets.immutableEnumSet(features);
+  }
+
+  @Override
+  public void read(long offset, ByteBuffer into) throws IOException {
+    checkLength(into.remaining(), MAX_REQUEST_BYTES);
+    checkWhole(offset, into.remaining());
+    int start = into.position();
+    requests.read(offset, into);
+    for (ReadOverlay one : cutOff) {
+      one.showIn(offset, into.duplicate().flip().position(start));
+    }
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    checkWritable();
+    checkLength(from.remaining(), MAX_REQUEST_BYTES);
+    checkWhole(offset, from.remaining());
+    requests.write(offset, from, options);
+  }
+
+  @Override
+  public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    int length = buffer.remaining();
+    return !(readOnly && transfer.isWrite())
+        && cutOff.isEmpty()
+        && length <= MAX_REQUEST_BYTES
+        && ((offset | length) & (sizes.minimum() - 1)) == 0
+        && started.start(batch, offset, buffer, transfer);
+  }
+
+  @Override
+  public void writeAtomically(long offset, ByteBuffer from) throws IOException {
+    checkWritable();
+    checkWhole(offset, from.remaining());
+    atomic.write(offset, from);
+  }
+
+  @Override
+  public boolean update(long offset, int length, Update update, Set<WriteOption> options)
+      throws IOException {
+    checkWritable();
+    checkLength(length, MAX_REQUEST_BYTES / 2);
+    checkWhole(offset, length);
+    return requests.update(offset, length, update, options);
+  }
+
+  @Override
+  public void flush() throws IOException {
+    if (!readOnly) {
+      data.flush();
+    }
+  }
+
+  @Override
+  public long losses() {
+    return data.losses();
+  }
+
+  @Override
+  public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+    checkWritable();
+    checkWhole(offset, length);
+    requests.discard(offset, length, options);
+  }
+
+  @Override
+  public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+    checkWritable();
+    checkWhole(offset, length);
+    requests.writeZeroes(offset, length, options);
+  }
+
+  @Override
+  public List<Extent> extents(long offset, long length) throws IOException {
+    return cutOff.isEmpty()
+        ? requests.extents(offset, length)
+        : List.of(new Extent(length, false, false)); // a hole may be shown as data
+  }
+
+  private void checkWritable() throws DeviceException {
+    if (readOnly) {
+      throw new DeviceException(IoFailure.READ_ONLY, name + " was assembled read-only");
+    }
+  }
+
+  /** To read, change and write a sector would undo what another node writes there. */
+  private void checkWhole(long offset, long length) throws DeviceException {
+    if (((offset | length) & (sizes.minimum() - 1)) != 0) {
+      throw new DeviceException(
+          IoFailure.INVALID,
+          "%s: %d bytes at %d are not whole blocks of %d bytes"
+              .formatted(name, length, offset, sizes.minimum()));
+    }
+  }
+
+  private void checkLength(int bytes, int most) throws DeviceException {
+    if (bytes > most) {
+      throw new DeviceException(
+          IoFailure.INVALID,
+          "%s: a request of %d bytes; at most %d are served".formatted(name, bytes, most));
+    }
+  }
+
+  @Override
+  public void close() {}
+}

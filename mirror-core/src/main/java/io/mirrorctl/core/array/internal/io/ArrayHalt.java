@@ -1,0 +1,21 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+
+/** Permanently stops the I/O of an array on this node, as {@link ArrayControl#halt} specifies. */
+public final class ArrayHalt {
+  private final IoGate gate;
+  private final SuspendList suspended;
+
+  public ArrayHalt(IoGate gate, SuspendList suspended) {
+    this.gate = gate;
+    this.suspended = suspended;
+  }
+
+  /** Fails all waiting and future requests with this reason. */
+  public void run(String reason) {
+    gate.fail(reason);
+    suspended.fail(reason);
+  }
+}

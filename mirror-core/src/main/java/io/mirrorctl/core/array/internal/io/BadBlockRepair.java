@@ -1,0 +1,132 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * Writes what other members hold to places that are in a member's bad-block log. What it keeps now
+ * leaves the log by a change of the members; on a clustered array before a write comes there again.
+ * What no member holds is taken from one by the operator's word, or stays bad.
+ */
+public final class BadBlockRepair {
+  /** A sick disk takes seconds for each, and writes to the range wait. */
+  private static final int MOST_FAILURES = 8;
+
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final ReadRepair repair;
+
+  public BadBlockRepair(MemberChanges members, IoGate gate, ReadRepair repair) {
+    this.members = members;
+    this.gate = gate;
+    this.repair = repair;
+  }
+
+  /**
+   * The range is held by the caller, and no other node writes there.
+   *
+   * @param word the disk whose data counts where no member holds any; null for none
+   */
+  public void run(SectorRange range, String word) throws IOException {
+    for (Leg leg : members.current().inSync()) {
+      Member member = leg.member();
+      BadBlockLog bad = bad(member, BadBlockLog.of(range));
+      BadBlockLog good = bad.isEmpty() ? bad : rewrite(leg, bad, word);
+      if (member.logsLacks()) {
+        member.onDevice(good).ranges().forEach(member.badBlocks()::written);
+        members.recordMended();
+      } else {
+        members.unlog(Map.of(member, good));
+      }
+    }
+  }
+
+  /** Answers with what the member keeps now. */
+  private BadBlockLog rewrite(Leg leg, BadBlockLog bad, String word) throws IOException {
+    BadBlockLog good = BadBlockLog.EMPTY;
+    int failures = 0;
+    for (SectorRange range : bad.ranges()) {
+      for (long at = range.start(); at < range.end() && failures < MOST_FAILURES; ) {
+        long end =
+            Math.min(range.end(), (at / BadBlocks.PIECE_SECTORS + 1) * BadBlocks.PIECE_SECTORS);
+        var piece = new SectorRange(at, end);
+        if (isKept(leg, piece, word)) {
+          good = good.with(BadBlockLog.of(piece));
+        } else {
+          failures++;
+        }
+        at = end;
+      }
+    }
+    return good;
+  }
+
+  private boolean isKept(Leg leg, SectorRange piece, String word) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate((int) piece.lengthBytes());
+    try {
+      read(piece, data, word);
+      data.flip();
+      gate.enter();
+      try {
+        return members.readable(leg.member()).isPresent()
+            && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
+      } finally {
+        gate.exit();
+      }
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+      return false; // nobody holds it
+    }
+  }
+
+  private static BadBlockLog bad(Member member, BadBlockLog sectors) {
+    return member.logsLacks() ? member.lackedAmong(sectors) : member.badAmong(sectors);
+  }
+
+  /** Whether the members in sync together hold it by their logs. */
+  private static boolean isHeld(MemberSet set, SectorRange piece) {
+    BadBlockLog lost = BadBlockLog.of(piece);
+    for (Leg leg : set.inSync()) {
+      lost = bad(leg.member(), lost);
+    }
+    return lost.isEmpty();
+  }
+
+  private void read(SectorRange piece, ByteBuffer into, String word) throws IOException {
+    MemberSet set = members.current();
+    Optional<Leg> source =
+        set.inSync().stream().filter(leg -> leg.member().disk().equals(word)).findFirst();
+    if (source.isEmpty() || isHeld(set, piece)) {
+      repair.gather(piece.startBytes(), into);
+      return;
+    }
+    gate.enter();
+    try {
+      source.get().member().read(piece.startBytes(), into);
+    } finally {
+      gate.exit();
+    }
+  }
+
+  private static void rewrite(Member member, SectorRange piece, ByteBuffer data)
+      throws IOException {
+    member.overwrite(piece.startBytes(), data.duplicate(), WriteOption.ONLY_DURABLE);
+    ReadRepair.checkKept(member, piece, data);
+  }
+}

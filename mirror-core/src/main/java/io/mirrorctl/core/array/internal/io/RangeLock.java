@@ -1,0 +1,227 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Stream;
+
+/**
+ * Gives ranges of the array to one user at a time, in the order of asking (invariant I12): a write,
+ * the copying of a range, the repair of a read error, a window in which nobody may write.
+ *
+ * <p>Contract: two holds that overlap never exist at once, and of two overlapping requests the one
+ * that came first is served first. Requests that do not overlap do not wait for each other.
+ *
+ * <p>Threading: any thread; a hold may be released by another thread than the one that got it. One
+ * lock, never held across I/O. Cost grows with the number of holds and waiters, which the NBD
+ * server bounds.
+ */
+public final class RangeLock {
+  private static final SectorRange NONE = new SectorRange(0, 0);
+
+  private final ReentrantLock lock = new ReentrantLock();
+  private final List<Hold> queue = new ArrayList<>();
+
+  /** Changed under the lock only; lets readers see without it that no range is held. */
+  private volatile int size;
+
+  /** A range that its owner has, until closed. */
+  public final class Hold implements AutoCloseable {
+    private final SectorRange range;
+
+    /** Held and let go together with it; empty if there is only one. */
+    private final SectorRange second;
+
+    private final Condition turn = lock.newCondition();
+    private int ahead;
+
+    private Hold(SectorRange range, SectorRange second) {
+      this.range = range;
+      this.second = second;
+    }
+
+    private boolean overlaps(SectorRange other) {
+      return range.overlaps(other) || second.overlaps(other);
+    }
+
+    private boolean overlaps(Hold other) {
+      return overlaps(other.range) || overlaps(other.second);
+    }
+
+    SectorRange range() {
+      return range;
+    }
+
+    /**
+     * Releases the range, runs the task, and then waits for the range again, even if the task
+     * fails.
+     */
+    @SuppressWarnings("WaitNotInLoop") // The loop is in acquire.
+    public void releaseDuring(IoTask task) throws IOException {
+      release(this);
+      try {
+        task.run();
+      } finally {
+        var _ =
+            acquire(
+                this,
+                condition -> {
+                  condition.awaitUninterruptibly();
+                  return true;
+                });
+      }
+    }
+
+    @Override
+    public void close() {
+      release(this);
+    }
+  }
+
+  /** Waits for every earlier overlapping request to end; interruptible while it waits. */
+  public Hold acquire(SectorRange range) throws InterruptedIOException {
+    return acquire(range, NONE);
+  }
+
+  /** The same for two ranges, which are had only together: so nobody has one and waits. */
+  @SuppressWarnings("WaitNotInLoop") // the loop is below
+  public Hold acquire(SectorRange range, SectorRange second) throws InterruptedIOException {
+    return acquire(
+            new Hold(range, second),
+            turn -> {
+              turn.await();
+              return true;
+            })
+        .orElseThrow();
+  }
+
+  /** The same if nobody has or awaits any of the range. */
+  Optional<Hold> tryAcquire(SectorRange range) {
+    lock.lock();
+    try {
+      if (!isFreeHeld(range)) {
+        return Optional.empty();
+      }
+      Hold mine = new Hold(range, NONE);
+      queue.add(mine);
+      size = queue.size();
+      return Optional.of(mine);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** The same for at most so long; empty if that was not enough. */
+  public Optional<Hold> acquire(SectorRange range, long nanos, Env env)
+      throws InterruptedIOException {
+    long end = env.ticker().read() + nanos;
+    return acquire(
+        new Hold(range, NONE),
+        turn -> {
+          long left = end - env.ticker().read();
+          if (left > 0) {
+            env.await(lock, turn, left);
+          }
+          return left > 0;
+        });
+  }
+
+  /** Waits for a signal; false if there is no time left for that. */
+  private interface Wait {
+    boolean on(Condition turn) throws InterruptedException;
+  }
+
+  private Optional<Hold> acquire(Hold mine, Wait wait) throws InterruptedIOException {
+    lock.lock();
+    try {
+      for (Hold earlier : queue) {
+        if (earlier.overlaps(mine)) {
+          mine.ahead++;
+        }
+      }
+      queue.add(mine);
+      size = queue.size();
+      while (mine.ahead > 0) {
+        try {
+          if (!wait.on(mine.turn)) {
+            leave(mine);
+            return Optional.empty();
+          }
+        } catch (InterruptedException e) {
+          leave(mine);
+          Thread.currentThread().interrupt();
+          throw new InterruptedIOException("interrupted while waiting for sectors " + mine.range);
+        }
+      }
+      return Optional.of(mine);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns all ranges that are held or waited for. */
+  public List<SectorRange> inUse() {
+    lock.lock();
+    try {
+      return queue.stream().flatMap(hold -> Stream.of(hold.range, hold.second)).toList();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** How many requests hold or wait for ranges. */
+  public int size() {
+    return size;
+  }
+
+  /** Whether nobody holds any of the range or waits for it. */
+  public boolean isFree(SectorRange range) {
+    if (size == 0) {
+      return true;
+    }
+    lock.lock();
+    try {
+      return isFreeHeld(range);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Lock held. */
+  private boolean isFreeHeld(SectorRange range) {
+    for (Hold hold : queue) {
+      if (hold.overlaps(range)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  private void release(Hold hold) {
+    lock.lock();
+    try {
+      leave(hold);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void leave(Hold hold) {
+    int place = queue.indexOf(hold);
+    queue.remove(place);
+    size = queue.size();
+    for (int i = place; i < queue.size(); i++) {
+      Hold later = queue.get(i);
+      if (later.overlaps(hold) && --later.ahead == 0) {
+        later.turn.signal();
+      }
+    }
+  }
+}

@@ -1,0 +1,389 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
+import java.util.function.Predicate;
+import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Serves a read that a member could not: from another member, whose data is then written back over
+ * the unreadable sectors and read again. The range is held meanwhile, so that no older data goes
+ * over a write that came in between. A member that cannot be mended, has had too many errors, or is
+ * gone altogether is failed; the last in-sync member never is, its error goes to the client. On a
+ * read-only array nothing is mended.
+ */
+public final class ReadRepair {
+  private final RangeLock ranges;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final Consumer<ArrayEvent> events;
+  private final ClusterPort cluster;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final ArrayOptions options;
+  private final LargestSector unit;
+
+  private volatile Supplier<Optional<ReplacementCheck>> verifier = Optional::empty;
+
+  public ReadRepair(
+      ArrayOptions options,
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster) {
+    this.ranges = ranges;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.events = events;
+    this.cluster = cluster;
+    this.members = members;
+    this.gate = gate;
+    this.options = options;
+    this.unit = unit;
+  }
+
+  /** Sets the verifier of replacement data, which exists while the array has checksums. */
+  public void verifyBy(Supplier<Optional<ReplacementCheck>> current) {
+    verifier = current;
+  }
+
+  /**
+   * Fills the buffer from a member that can be read.
+   *
+   * @param rangeHeld the caller has the range already; on a shared array nothing is mended then, as
+   *     another node may be copying there
+   */
+  void read(Legs.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
+      throws IOException {
+    if (rangeHeld) {
+      readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
+      return;
+    }
+    SectorRange range = toHold(offset, into.remaining());
+    try (ClusterPort.Permit permit = cluster.beginRepair()) {
+      try {
+        // rewriting beside another node's writes would undo them
+        permit.announce(List.of(ClusterPort.Window.of(range)));
+        try (var _ = ranges.acquire(range)) {
+          boolean same = !bitmap.isAnyNeeded(range); // else a write failed in between
+          readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
+        }
+      } finally {
+        permit.announce(List.of());
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while a read error waited to be repaired");
+    }
+  }
+
+  /**
+   * The same for a caller that holds the range, and a window in which no other node copies or
+   * writes.
+   */
+  public void readInWindow(Legs.Failure failure, long offset, ByteBuffer into) throws IOException {
+    readHeld(failure, offset, into, failure.leg().member(), true);
+  }
+
+  /**
+   * Fills the buffer with all of a piece that any member can read. A sector counts as lost only if
+   * the disks say that they cannot read it: else it may come the next time.
+   *
+   * @param first the failure of the member that was asked for the piece, if any
+   * @return the sectors that nobody can read
+   */
+  public BadBlockLog salvage(Optional<Legs.Failure> first, long offset, ByteBuffer into)
+      throws IOException {
+    var errors = new Errors();
+    if (first.isPresent()) {
+      count(first.get(), errors);
+    }
+    Member asked = first.map(failure -> failure.leg().member()).orElse(null);
+    if (isRead(offset, into.duplicate(), errors, asked)) {
+      return BadBlockLog.EMPTY;
+    }
+    BadBlockLog lost = BadBlockLog.EMPTY;
+    int step = unit.bytes();
+    for (int at = 0; at < into.remaining(); at += step) {
+      if (!isRead(offset + at, into.slice(into.position() + at, step), errors, asked)) {
+        lost = lost.with(BadBlockLog.of(SectorRange.coveringBytes(offset + at, step)));
+      }
+    }
+    return lost;
+  }
+
+  /** A checksum can be verified only while its entire block is held. */
+  private SectorRange toHold(long offset, int length) {
+    SectorRange sectors = SectorRange.coveringBytes(offset, length);
+    var array = new SectorRange(0, Math.max(sectors.end(), members.current().sizeSectors()));
+    return verifier.get().isEmpty()
+        ? sectors
+        : AlignedRequests.blocks(offset, length).intersection(array);
+  }
+
+  private boolean isVerified(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException {
+    Optional<ReplacementCheck> current = verifier.get();
+    return current.isEmpty()
+        || unreadable.isEmpty()
+        || current.get().verifyReplacement(offset, data, unreadable);
+  }
+
+  private boolean isRead(long offset, ByteBuffer into, Errors errors, Member asked)
+      throws IOException {
+    try {
+      readPiece(offset, into, errors, asked, true);
+      return true;
+    } catch (NobodyReads e) {
+      if (errors.others || (e.last != null && !answers(e.last.leg().member()))) {
+        throw told(e);
+      }
+      return false;
+    }
+  }
+
+  /** Whether the disk can be read elsewhere: else an error may say nothing of the place. */
+  private boolean answers(Member member) throws IOException {
+    ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
+    gate.enter();
+    try {
+      member
+          .device()
+          .read(member.superblock().superOffset() * SectorRange.SECTOR_BYTES, superblock);
+      return true;
+    } catch (DeviceException e) {
+      return false;
+    } finally {
+      gate.exit();
+    }
+  }
+
+  private void readHeld(
+      Legs.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
+      throws IOException {
+    var errors = new Errors();
+    count(first, errors);
+    readPieces(offset, into, errors, asked, mends);
+  }
+
+  private void count(Legs.Failure failure, Errors errors) throws IOException {
+    errors.add(failure);
+    if (!failure.isOfMedium()) {
+      writes.lose(failure);
+      members.awaitSettled();
+    }
+  }
+
+  /** What went wrong for one request. */
+  private static final class Errors {
+    private final Set<Member> counted = new HashSet<>();
+
+    /** Whether there was an error that says nothing of the medium. */
+    private boolean others;
+
+    void add(Legs.Failure failure) {
+      others |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
+      if (failure.isOfMedium() && counted.add(failure.leg().member())) {
+        failure.leg().member().readErrors().incrementAndGet();
+      }
+    }
+  }
+
+  /** No member is left that could be asked. */
+  private static final class NobodyReads extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    private final transient SectorRange range;
+    private final transient Legs.@Nullable Failure last;
+
+    NobodyReads(SectorRange range, Legs.@Nullable Failure last) {
+      this.range = range;
+      this.last = last;
+    }
+  }
+
+  /**
+   * Fills the buffer piece by piece, each from the member that reads of it are served from. The
+   * caller holds the range and has a window there.
+   */
+  public void gather(long offset, ByteBuffer into) throws IOException {
+    readPieces(offset, into, new Errors(), null, true);
+  }
+
+  /**
+   * @param asked the member that the caller wanted to read; it gives all pieces that it can, so
+   *     that a scrub sees this member and not another; null for any
+   */
+  private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
+      throws IOException {
+    int start = into.position();
+    int end = into.limit();
+    while (into.position() < end) {
+      long at = offset + into.position() - start;
+      int piece =
+          (int) Math.min(BadBlocks.PIECE_BYTES - at % BadBlocks.PIECE_BYTES, end - into.position());
+      try {
+        readPiece(at, into.slice(into.position(), piece), errors, asked, mends);
+      } catch (NobodyReads e) {
+        throw told(e);
+      }
+      into.position(into.position() + piece);
+    }
+  }
+
+  private void readPiece(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
+      throws IOException {
+    Set<Member> unreadable = new LinkedHashSet<>();
+    Legs.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
+    while (failure != null) {
+      Member bad = failure.leg().member();
+      unreadable.add(bad);
+      count(failure, errors);
+      if (failure.isLossOnly()) {
+        unreadable.remove(bad);
+      }
+      failure = readOther(offset, into.duplicate(), unreadable, asked, failure);
+    }
+    if (mends && !options.readOnly() && isVerified(offset, into, unreadable)) {
+      mendAll(unreadable, offset, into.duplicate());
+    }
+    members.awaitSettled();
+  }
+
+  /** Answers with the next failure, or null when the buffer is filled. */
+  private Legs.Failure readOther(
+      long offset, ByteBuffer into, Set<Member> failed, Member asked, Legs.Failure last)
+      throws IOException {
+    gate.enter();
+    try {
+      Predicate<Leg> readable =
+          leg ->
+              !failed.contains(leg.member())
+                  && !members.isCondemned(leg.member())
+                  && leg.member().canRead(offset, into.remaining());
+      MemberSet set = members.current();
+      ReadSelection policy = ReadSelection.of(options.readPolicy());
+      long unit = offset / ReadSelection.UNIT_BYTES;
+      Predicate<Leg> good =
+          leg -> readable.test(leg) && leg.member().isGood(offset, into.remaining());
+      Optional<Leg> other =
+          set.inSync().stream()
+              .filter(leg -> leg.member() == asked && readable.test(leg))
+              .findFirst()
+              .or(() -> policy.choose(set, unit, false, good))
+              .or(() -> policy.choose(set, unit, false, readable));
+      if (other.isEmpty()) {
+        throw new NobodyReads(SectorRange.coveringBytes(offset, into.remaining()), last);
+      }
+      return Legs.attempt(other.get(), leg -> leg.member().read(offset, into.duplicate()))
+          .orElse(null);
+    } finally {
+      gate.exit();
+    }
+  }
+
+  /** The error that goes to the caller of the read. */
+  private IOException told(NobodyReads e) {
+    Legs.Failure last = e.last;
+    if (last == null) {
+      return new DeviceException(
+          IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
+    }
+    events.accept(
+        new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
+    return last.isOfMedium()
+        ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
+        : last.cause();
+  }
+
+  private void mendAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
+    for (Member member : failed) {
+      gate.enter();
+      Legs.Failure failure;
+      try {
+        failure = members.readable(member).map(leg -> mend(leg, offset, good)).orElse(null);
+      } finally {
+        gate.exit();
+      }
+      if (failure != null) {
+        // a member that comes back by bitmap lacks it
+        bitmap.markMissed(SectorRange.coveringBytes(offset, good.remaining()));
+        writes.lose(failure);
+      }
+    }
+  }
+
+  private Legs.Failure mend(Leg leg, long offset, ByteBuffer good) {
+    Member member = leg.member();
+    SectorRange range = SectorRange.coveringBytes(offset, good.remaining());
+    int count = member.readErrors().get();
+    if (count > options.maxReadErrors()) {
+      return new Legs.Failure(
+          leg,
+          new DeviceException(
+              IoFailure.MEDIUM,
+              "%s: more than %d read errors, the last at sectors %s"
+                  .formatted(member, options.maxReadErrors(), range)));
+    }
+    return Legs.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
+  }
+
+  /** Throws if what was written does not come back. */
+  static void checkKept(Member member, SectorRange range, ByteBuffer written) throws IOException {
+    ByteBuffer again = ByteBuffer.allocate(written.remaining());
+    try {
+      member.read(range.startBytes(), again);
+    } catch (DeviceException e) {
+      throw e.failure() == IoFailure.MEDIUM ? member.unreadable(range, e) : e;
+    }
+    if (!again.flip().equals(written)) {
+      throw member.unreadable(
+          range,
+          new DeviceException(
+              IoFailure.MEDIUM, member + ": sectors " + range + " do not keep what is written"));
+    }
+  }
+
+  private void rewrite(Member member, SectorRange range, ByteBuffer good, int count)
+      throws IOException {
+    overwrite(member, range, good);
+    member.readCorrected();
+    events.accept(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
+  }
+
+  /** Writes the right data over what a member has, durably, and checks that it keeps them. */
+  public static void overwrite(Member member, SectorRange range, ByteBuffer good)
+      throws IOException {
+    member.write(range.startBytes(), good.duplicate(), WriteOption.ONLY_DURABLE);
+    checkKept(member, range, good);
+  }
+}

@@ -1,0 +1,105 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.ReadPolicy;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import java.util.Comparator;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Predicate;
+
+/** Implements each {@link ReadPolicy}: selects the in-sync member that serves a read. */
+public enum ReadSelection {
+  LOCAL {
+    @Override
+    public Optional<Leg> choose(MemberSet set, long unit, boolean settled, Predicate<Leg> usable) {
+      return settled ? byHash(set, unit, usable) : first(set, usable);
+    }
+  },
+  BALANCED {
+    @Override
+    public Optional<Leg> choose(MemberSet set, long unit, boolean settled, Predicate<Leg> usable) {
+      return settled ? byHash(set, TURN.incrementAndGet(), usable) : first(set, usable);
+    }
+  },
+  CLUSTERED {
+    @Override
+    public Optional<Leg> choose(MemberSet set, long unit, boolean settled, Predicate<Leg> usable) {
+      return byHash(set, unit, usable);
+    }
+
+    @Override
+    boolean asksWhatIsSettled() {
+      return false;
+    }
+  };
+
+  /** Bytes of array space that are read from one member. */
+  public static final int UNIT_BYTES = 1 << 20;
+
+  private static final AtomicLong TURN = new AtomicLong();
+
+  /** Returns the implementation of a policy. */
+  public static ReadSelection of(ReadPolicy policy) {
+    return switch (policy) {
+      case LOCAL -> LOCAL;
+      case BALANCED -> BALANCED;
+      case CLUSTERED -> CLUSTERED;
+    };
+  }
+
+  /**
+   * @param unit number of the unit of {@link #UNIT_BYTES}
+   * @param settled whether the in-sync members hold the same there
+   * @param usable leaves out members, for example those that just failed to read it
+   */
+  public abstract Optional<Leg> choose(
+      MemberSet set, long unit, boolean settled, Predicate<Leg> usable);
+
+  /** Whether the choice depends on what is settled; if not, it need not be found out. */
+  boolean asksWhatIsSettled() {
+    return true;
+  }
+
+  private static Optional<Leg> first(MemberSet set, Predicate<Leg> usable) {
+    return set.inSync().stream()
+        .filter(usable)
+        .min(
+            Comparator.comparing((Leg leg) -> leg.member().isWriteMostly())
+                .thenComparingInt(Leg::role));
+  }
+
+  private static Optional<Leg> byHash(MemberSet set, long unit, Predicate<Leg> usable) {
+    Leg best = null;
+    for (Leg leg : set.inSync()) {
+      if (usable.test(leg) && (best == null || isBefore(leg, best, unit))) {
+        best = leg;
+      }
+    }
+    return Optional.ofNullable(best);
+  }
+
+  private static boolean isBefore(Leg leg, Leg best, long unit) {
+    if (leg.member().isWriteMostly() != best.member().isWriteMostly()) {
+      return best.member().isWriteMostly();
+    }
+    int byHash = Long.compareUnsigned(hash(leg, unit), hash(best, unit));
+    return byHash != 0 ? byHash > 0 : leg.member().uuid().compareTo(best.member().uuid()) > 0;
+  }
+
+  /**
+   * Part of the contract between nodes: a change here needs a new version in the join parameters.
+   */
+  private static long hash(Leg leg, long unit) {
+    var uuid = leg.member().uuid();
+    return mix(
+        mix(uuid.getMostSignificantBits() ^ mix(uuid.getLeastSignificantBits())) ^ mix(unit));
+  }
+
+  private static long mix(long value) {
+    long z = value + 0x9E3779B97F4A7C15L;
+    z = (z ^ (z >>> 30)) * 0xBF58476D1CE4E5B9L;
+    z = (z ^ (z >>> 27)) * 0x94D049BB133111EBL;
+    return z ^ (z >>> 31);
+  }
+}

@@ -1,0 +1,207 @@
+package io.mirrorctl.core.array.internal.lifecycle;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.NextBitmap;
+import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.DiskFit;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.BitmapChange;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * The last changes that this node makes to an array: bits are cleared, the superblocks say whether
+ * the members are equal, and the array gets another bitmap or logical blocks of another size if
+ * that was asked for.
+ */
+public final class ArrayStop {
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final RedoReservation redo;
+  private final ArrayChecksums checksums;
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+  private final ArrayData data;
+  private final Superblocks superblocks;
+  private volatile Optional<BitmapChange> change = Optional.empty();
+  private volatile Optional<SectorSize> nextSectorSize = Optional.empty();
+
+  public ArrayStop(
+      ArrayAccess access,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      ArrayData data,
+      RedoReservation redo,
+      ArrayChecksums checksums) {
+    this.access = access;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.redo = redo;
+    this.checksums = checksums;
+    this.members = members;
+    this.cluster = cluster;
+    this.data = data;
+    this.superblocks = superblocks;
+  }
+
+  /** With the last change the array gets this bitmap. */
+  public void changeBitmap(NextBitmap next) throws IOException {
+    if (kind != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
+      throw ArrayException.failed("the bitmap it has goes first");
+    }
+    change = Optional.of(planBitmap(next));
+  }
+
+  /** Throws if the array could not have this bitmap. */
+  public void checkBitmap(NextBitmap next) throws IOException {
+    BitmapChange _ = planBitmap(next);
+  }
+
+  /** With the last change the superblocks record this, 0 for nothing. */
+  public void changeLogicalBlockSize(int bytes) throws IOException {
+    checkLogicalBlockSize(bytes);
+    int memberBytes =
+        members.current().notFaulty().stream()
+            .mapToInt(ArrayStop::sectorBytes)
+            .reduce(SectorRange.SECTOR_BYTES, Math::max);
+    // Clearing md's field returns to the sectors of the members, but never enlarges the array's.
+    nextSectorSize = Optional.of(SectorSize.of(bytes, Math.min(memberBytes, sectorSize.bytes())));
+  }
+
+  /** See {@link MirrorArray#changeSectorSizeAtStop}. */
+  public void changeSectorSize(int bytes) throws IOException {
+    checkSectorSize(bytes);
+    nextSectorSize = Optional.of(SectorSize.of(usesMdField() ? bytes : 0, bytes));
+  }
+
+  /** See {@link MirrorArray#checkSectorSize}. */
+  public void checkSectorSize(int bytes) throws IOException {
+    access.checkWritable();
+    if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
+      throw ArrayException.failed(
+          "the sector size must be 512, 1024, 2048 or 4096 bytes, not " + bytes);
+    }
+    if (usesMdField() || kind == BitmapKind.CLUSTERED) {
+      checkLogicalBlockSize(bytes);
+    }
+  }
+
+  private boolean usesMdField() {
+    return sectorSize.source() == SectorSize.Source.MD_FIELD;
+  }
+
+  private static int sectorBytes(Leg leg) {
+    return leg.member().device().blockSizes().minimum();
+  }
+
+  /** Smaller sectors are emulated by read-modify-write, which is safe only on a single node. */
+  private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
+    int bytes = sectorSize.bytes();
+    for (Leg leg : set.legs()) {
+      if (sectorBytes(leg) > bytes) {
+        throw ArrayException.refused(
+            "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; replace such disks with disks that have %1$d-byte sectors, or copy the files to a new clustered array"
+                .formatted(bytes, sectorBytes(leg), leg.member().disk()));
+      }
+    }
+  }
+
+  /** Throws if the array could not have blocks of this size. */
+  public void checkLogicalBlockSize(int bytes) throws IOException {
+    access.checkWritable();
+    for (Leg leg : members.current().notFaulty()) {
+      DiskFit.checkLogicalBlockSize(leg.member().device(), bytes);
+    }
+  }
+
+  private BitmapChange planBitmap(NextBitmap next) throws IOException {
+    access.checkWritable();
+    checksums.checkNone();
+    MemberSet set = members.current();
+    if (bitmap.neededChunks() > 0 || !set.recovering().isEmpty()) {
+      throw ArrayException.failed(
+          "data is being copied between its members; wait until it is done");
+    }
+    if (next.kind() == BitmapKind.CLUSTERED) {
+      redo.checkNone(); // each slot needs a place there
+      checkNoSectorEmulation(set);
+    }
+    return BitmapChange.plan(next, set);
+  }
+
+  /** To be called when no client is left. */
+  void run() throws IOException {
+    members.vacant().end();
+    data.refuseWrites();
+    redo.tidy();
+    checksums.work().stop();
+    checksums.damage().close();
+    writes.flushReceivers();
+    members.awaitSettled();
+    bitmap.flushClean();
+    if (cluster.isShared()) {
+      members.change(this::asLastLeft, () -> !cluster.otherSlots().isEmpty());
+    } else {
+      ArrayStart.leaveTraceWithoutBitmap(kind, members);
+      members.change(this::asLast);
+    }
+  }
+
+  private MemberSet asLast(MemberSet set) {
+    superblocks.resyncOffset(offsetAtStop());
+    change.ifPresent(superblocks::changeBitmap);
+    nextSectorSize.ifPresent(superblocks::sectorSize);
+    return set;
+  }
+
+  /** A node that joins after this change says again that the array may be written. */
+  private MemberSet asLastLeft(MemberSet set) {
+    MemberSet last = asLast(set);
+    if (cluster.deaths() < 0) {
+      superblocks.resyncOffset(0);
+    }
+    return last;
+  }
+
+  /** Clean, or from where a resync has to begin. */
+  private long offsetAtStop() {
+    if (writes.isDoubtful()) {
+      return 0;
+    }
+    OptionalLong needed = bitmap.nextNeeded(0);
+    return switch (kind) {
+      case CLUSTERED ->
+          bitmap.dirtyChunks() == 0 && members.current().isComplete() ? Superblock.MAX_SECTOR : 0;
+      case INTERNAL -> needed.isEmpty() ? Superblock.MAX_SECTOR : 0;
+      case NONE ->
+          needed.isEmpty()
+              ? Superblock.MAX_SECTOR
+              : bitmap.geometry().chunkRange(needed.getAsLong()).start();
+    };
+  }
+}

@@ -1,0 +1,80 @@
+package io.mirrorctl.core.array.internal.lifecycle;
+
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Looks at the disks, sweeps the bitmap and stores checksums every daemon_sleep seconds, until
+ * closed.
+ */
+final class BitmapDaemon implements AutoCloseable {
+  private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
+
+  private final Runnable look;
+  private final WriteIntentBitmap bitmap;
+  private final IoTask checksums;
+  private final Env env;
+  private final ReentrantLock sweeping = new ReentrantLock();
+  private ScheduledFuture<?> ticks;
+  private boolean closed;
+
+  BitmapDaemon(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
+    this.look = look;
+    this.bitmap = bitmap;
+    this.checksums = checksums;
+    this.env = env;
+  }
+
+  void start() {
+    Duration sleep = Duration.ofSeconds(bitmap.header().daemonSleep());
+    ticks = env.repeat("clear bits", sleep, this::sweep);
+  }
+
+  private void sweep() {
+    if (!sweeping.tryLock()) {
+      return;
+    }
+    try {
+      if (!closed) {
+        look.run();
+        bitmap.sweep();
+        storeChecksums();
+      }
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "cannot clear bits in the write-intent bitmap, so they remain set: {0}",
+          e.getMessage());
+    } finally {
+      sweeping.unlock();
+    }
+  }
+
+  private void storeChecksums() {
+    try {
+      checksums.run();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "storing checksums failed and will be retried: {0}", e.getMessage());
+    }
+  }
+
+  /** Returns when no sweep runs and none will. */
+  @Override
+  public void close() {
+    sweeping.lock();
+    try {
+      closed = true;
+      if (ticks != null) {
+        ticks.cancel(false);
+      }
+    } finally {
+      sweeping.unlock();
+    }
+  }
+}

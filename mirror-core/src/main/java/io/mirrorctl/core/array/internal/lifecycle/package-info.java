@@ -1,0 +1,9 @@
+/**
+ * Starts and stops the use of an assembled array on this node.
+ *
+ * <p>{@link ArrayUse} claims the disks, runs {@link ArrayStart}, starts the features and the {@link
+ * BitmapDaemon}, and finally runs {@link ArrayStop}.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.core.array.internal.lifecycle;

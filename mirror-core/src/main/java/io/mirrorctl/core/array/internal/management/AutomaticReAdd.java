@@ -1,0 +1,340 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static com.google.common.collect.ImmutableList.toImmutableList;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.membership.FailureJournal;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.ReAddAgreement;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskHistory;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.FailureRecord;
+import io.mirrorctl.core.readd.FailureStore;
+import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.core.readd.ReAddStatus.State;
+import io.mirrorctl.core.readd.ReturnWatch;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+
+/**
+ * The reconciliation loop that restores an array's redundancy when a failed or missing disk
+ * returns. Once a second, it compares the members with the {@link FailureRecord} and probes the
+ * disks whose failure was transient. It does no I/O while the array is complete and unchanged.
+ *
+ * <p>The loop runs on every node of a shared array, and acts only with a {@link ReAddAgreement}.
+ *
+ * <p>Threading: one pass at a time, on {@link Env#io}. Any thread may call the public methods.
+ */
+public final class AutomaticReAdd {
+  private static final System.Logger LOG = System.getLogger(AutomaticReAdd.class.getName());
+  private static final Duration INTERVAL = Duration.ofSeconds(1);
+
+  /** Nodes that reach a disk become ready within this time of each other. */
+  private static final Duration PEER_GRACE = Duration.ofSeconds(10);
+
+  private record FailureKey(UUID device, long events) {
+    static FailureKey of(DiskHistory history) {
+      return new FailureKey(history.disk().uuid(), history.failure().before());
+    }
+  }
+
+  private record Outcome(State state, String reason) {}
+
+  private final String array;
+  private final MemberChanges members;
+  private final ReAddCommands commands;
+  private final FailureJournal journal;
+  private final FailureRecordUpkeep upkeep;
+  private final ClusterPort cluster;
+  private final ReAddAgreement agreement;
+  private final BooleanSupplier isClosing;
+  private final Env env;
+  private final Map<FailureKey, ReturnWatch> watches = new HashMap<>();
+  private volatile ImmutableList<ReAddStatus> status = ImmutableList.of();
+  private volatile boolean enabled;
+  private long reconciledEvents = -1;
+  private String lastProblem = "";
+
+  public AutomaticReAdd(
+      String array,
+      MemberChanges members,
+      ReAddCommands commands,
+      FailureRecordUpkeep upkeep,
+      ClusterPort cluster,
+      BooleanSupplier isClosing,
+      Env env) {
+    this.array = array;
+    this.members = members;
+    this.commands = commands;
+    this.journal = members.failures();
+    this.upkeep = upkeep;
+    this.cluster = cluster;
+    this.agreement = members.agreement();
+    this.isClosing = isClosing;
+    this.env = env;
+  }
+
+  /**
+   * Starts the loop, which runs until the array is closed. Call this at most once, and only for a
+   * writable array.
+   *
+   * @param enabled if false, failures are still recorded, but no disk is re-added
+   */
+  public void start(FailureStore store, DiskLocator locator, boolean enabled) {
+    this.enabled = enabled;
+    journal.open(store);
+    env.ioWhenPossible(() -> run(locator));
+  }
+
+  /** Whether all nodes of the array support and enable the automatic re-add. Does not block. */
+  public boolean isActive() {
+    return enabled && agreement.allEnabled();
+  }
+
+  /** Returns the faulty and missing members as of the last pass, without blocking. */
+  public ImmutableList<ReAddStatus> status() {
+    List<String> inUse =
+        members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
+    return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
+  }
+
+  /** Whether a member is in use again after a transient failure. This may block. */
+  public boolean hasReturned(String disk) throws IOException {
+    Optional<Member> member =
+        members.current().receiving().stream()
+            .map(Leg::member)
+            .filter(one -> one.disk().equals(disk))
+            .findFirst();
+    return member.isPresent()
+        && journal
+            .read()
+            .find(member.get().uuid())
+            .filter(entry -> entry.returned() || entry.cause().isTransient())
+            .isPresent();
+  }
+
+  private void run(DiskLocator locator) {
+    if (isClosing.getAsBoolean()) {
+      return;
+    }
+    try {
+      reconcile(locator);
+      lastProblem = "";
+    } catch (IOException e) {
+      if (!isClosing.getAsBoolean() && !e.toString().equals(lastProblem)) {
+        LOG.log(
+            Level.WARNING,
+            "{0}: cannot check for returning disks, and will retry: {1}",
+            array,
+            e.getMessage());
+      }
+      lastProblem = e.toString();
+    } finally {
+      Future<?> _ = env.after(INTERVAL, () -> env.ioWhenPossible(() -> run(locator)));
+    }
+  }
+
+  private void reconcile(DiskLocator locator) throws IOException {
+    if (enabled) {
+      agreement.register();
+    }
+    MemberSet set = members.current();
+    upkeep.sampleReadErrors(set);
+    if (set.isComplete() && set.events() == reconciledEvents) {
+      return;
+    }
+    FailureRecord record = upkeep.update(set, locator);
+    watches.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
+    var next = ImmutableList.<ReAddStatus>builder();
+    for (DiskId disk : unusedDisks(set, record)) {
+      Optional<DiskHistory> history = record.find(disk.uuid());
+      FailureCause cause =
+          history
+              .map(DiskHistory::cause)
+              .orElse(FailureCause.NONE)
+              .combinedWith(FailureCause.UNKNOWN);
+      Outcome outcome;
+      if (!set.hasVacantRole()) {
+        outcome =
+            new Outcome(
+                State.MANUAL,
+                "the array has no vacant role for it; to remove it, run "
+                    + command("remove", disk));
+      } else if (!cause.isTransient()) {
+        outcome = manual(disk, cause.description());
+      } else if (!enabled) {
+        outcome = manual(disk, "auto-re-add is off");
+      } else {
+        outcome = advance(disk, history.orElseThrow(), locator);
+      }
+      next.add(new ReAddStatus(disk.name(), cause, outcome.state(), outcome.reason()));
+    }
+    publish(next.build());
+    removeSuperseded(set);
+    reconciledEvents = set.events();
+  }
+
+  /** Returns the faulty members, and the missing ones that could fill a vacant role. */
+  private static List<DiskId> unusedDisks(MemberSet set, FailureRecord record) {
+    Stream<DiskId> missing =
+        record.disks().stream()
+            .filter(entry ->
+                entry.cause() != FailureCause.NONE && entry.cause() != FailureCause.REMOVED)
+            .map(DiskHistory::disk)
+            .filter(disk -> set.hasVacantRole() && !set.has(disk.uuid()));
+    return Stream.concat(
+            set.legs().stream().filter(Leg::isFaulty).map(leg -> leg.member().id()), missing)
+        .toList();
+  }
+
+  /** A node that never had the faulty member open can add a new disk at the same address. */
+  private void removeSuperseded(MemberSet set) throws IOException {
+    for (Leg leg : set.legs()) {
+      if (leg.isFaulty()
+          && set.notFaulty().stream()
+              .anyMatch(other -> other.member().disk().equals(leg.member().disk()))) {
+        commands.detach(leg);
+      }
+    }
+  }
+
+  private void publish(ImmutableList<ReAddStatus> next) {
+    for (ReAddStatus disk : next) {
+      if (!status.contains(disk)) {
+        boolean alert =
+            disk.cause() == FailureCause.FLAPPING || disk.cause() == FailureCause.SOURCE_ERRORS;
+        LOG.log(
+            alert ? Level.WARNING : Level.INFO, "{0}: {1}: {2}", array, disk.disk(), disk.reason());
+      }
+    }
+    status = next;
+  }
+
+  /** Takes the next step for a disk whose failure was transient. */
+  private Outcome advance(DiskId disk, DiskHistory seen, DiskLocator locator) throws IOException {
+    ReturnWatch watch =
+        watches.computeIfAbsent(FailureKey.of(seen), _ -> new ReturnWatch(locator, env));
+    Optional<Leg> leg = members.current().find(disk.uuid());
+    if (leg.isEmpty()
+        || needsReopening(leg.get())
+        || isIdleAndConnected(leg.get().member().device())) {
+      watch.poll(disk, seen.stableTime());
+    } else {
+      watch.reset();
+    }
+    Optional<DiskId> found = watch.found();
+    if (found.isPresent() && !disk.isIdentified()) {
+      journal.update(record -> record.identified(found.get()));
+    }
+    boolean ready = watch.isStableFor(seen.stableTime()) && hasSource();
+    DiskHistory history = agreement.setReady(seen, ready);
+    if (found.isEmpty()) {
+      return waiting("it responds again");
+    }
+    if (!hasSource()) {
+      return waiting("an in-sync disk is available to rebuild it from");
+    }
+    if (!agreement.allReady(history) && watch.isStableFor(history.stableTime().plus(PEER_GRACE))) {
+      return isActive()
+          ? waiting("all nodes reach it")
+          : manual(disk, "a node runs an earlier release or has auto-re-add off");
+    }
+    if (ready && isAllowed(history) && agreement.isInitiator() && watch.isAttemptDue()) {
+      try {
+        attempt(found.get(), history, locator);
+      } finally {
+        watch.backOff(history.cause());
+      }
+    }
+    if (history.lastError().isEmpty()) {
+      return new Outcome(
+          State.RETURNING, "it responds again and is about to be re-added automatically");
+    }
+    return history.refused()
+        ? manual(disk, history.lastError())
+        : waiting("this error clears: " + history.lastError());
+  }
+
+  private static boolean isIdleAndConnected(MemberDevice device) {
+    return device.isConnected() && device.stillOut().isEmpty() && device.trouble().isEmpty();
+  }
+
+  /** The file descriptor of a local disk that was unplugged never works again. */
+  private boolean needsReopening(Leg leg) {
+    return !cluster.isShared() && leg.member().isUnplugged();
+  }
+
+  private boolean hasSource() {
+    return members.readable().stream()
+        .map(leg -> leg.member().device())
+        .anyMatch(device -> device.isConnected() && !device.isGivenUp());
+  }
+
+  private boolean isAllowed(DiskHistory history) {
+    return !isClosing.getAsBoolean()
+        && agreement.allReady(history)
+        && !upkeep.hasUncorrectedErrors(members.current());
+  }
+
+  private void attempt(DiskId disk, DiskHistory history, DiskLocator locator) throws IOException {
+    var guard = new ReAddAttempt(history, members, cluster, this::isAllowed);
+    Optional<Leg> leg = members.current().find(disk.uuid());
+    try {
+      if (leg.isPresent() && !needsReopening(leg.get())) {
+        commands.reAdd(leg.get().member().disk(), guard);
+      } else {
+        if (leg.isPresent()) {
+          commands.detach(leg.get());
+        }
+        locator.open(disk.name(), device -> commands.reAdd(device, SearchTime.limited(env), guard));
+      }
+      LOG.log(Level.INFO, "{0}: {1} was re-added automatically", array, disk.name());
+    } catch (IOException e) {
+      boolean refused =
+          e instanceof ArrayException known && known.reason() == ArrayException.Reason.PROTECTED;
+      journal.update(record ->
+          record.update(
+              history, entry -> entry.withLastError(String.valueOf(e.getMessage()), refused)));
+    }
+  }
+
+  private static Outcome waiting(String condition) {
+    return new Outcome(State.WAITING, "it will be re-added automatically when " + condition);
+  }
+
+  private Outcome manual(DiskId disk, String reason) {
+    String text = "it is not re-added automatically, because " + reason;
+    // A refusal of the re-add command itself already ends with its own advice.
+    return new Outcome(
+        State.MANUAL,
+        reason.contains("; ")
+            ? text
+            : "%s; to overwrite it with the current data, run %s"
+                .formatted(text, command("re-add", disk)));
+  }
+
+  private String command(String name, DiskId disk) {
+    return String.join(
+        " ", "mirrorctl", name, array, disk.isIdentified() ? ShellWord.of(disk.name()) : "DISK");
+  }
+}

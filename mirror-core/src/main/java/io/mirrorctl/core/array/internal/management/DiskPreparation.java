@@ -1,0 +1,437 @@
+package io.mirrorctl.core.array.internal.management;
+
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.assembly.Traces;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.DiskFit;
+import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.EmptySlot;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.array.internal.ownership.ClaimGuard;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.LaterOwner;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * Makes an incoming disk ready to join a running array: bitmap slots and bad-block log are written
+ * here, the superblock by the change that takes the disk in. In a shared array, other nodes have to
+ * find the disk first: for them it gets a superblock that lists no member, an
+ * <em>announcement</em>, which is taken back if the disk does not become a member.
+ */
+public final class DiskPreparation {
+  private final String name;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final SectorSize sectorSize;
+  private final LargestSector unit;
+  private final MemberChanges members;
+  private final SyncGate syncGate;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final MetadataAreas areas;
+  private final DiskWatch watch;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final ArrayChecksums checksums;
+
+  public DiskPreparation(
+      String name,
+      UUID uuid,
+      BitmapKind kind,
+      SectorSize sectorSize,
+      LargestSector unit,
+      MemberChanges members,
+      SyncGate syncGate,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      MetadataAreas areas,
+      DiskWatch watch,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env,
+      ArrayChecksums checksums) {
+    this.name = name;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.unit = unit;
+    this.members = members;
+    this.syncGate = syncGate;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.areas = areas;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.checksums = checksums;
+  }
+
+  /**
+   * Looks whether the disk may be overwritten, which may take seconds.
+   *
+   * @param force also if it holds something
+   */
+  public void check(BlockDevice device, boolean force) throws IOException {
+    checkFree(device, force);
+    ClaimGuard.check(device, env);
+  }
+
+  private void checkFree(BlockDevice device, boolean force) throws IOException {
+    Optional<String> foreign = ForeignData.find(device);
+    if (foreign.isPresent() && !force && !isAnnouncement(device)) {
+      throw ArrayException.refused(
+          device.name()
+              + " holds "
+              + foreign.get()
+              + "; use an empty disk, or back this one up first; --force overwrites it, and its"
+              + " contents are lost");
+    }
+  }
+
+  /** Left by a node that died while it added the disk. */
+  private boolean isAnnouncement(BlockDevice device) throws IOException {
+    return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
+        && Superblocks.isAnnouncement(s)
+        && s.setUuid().equals(uuid);
+  }
+
+  /**
+   * Writes what has to be there before the disk joins. No other node may change the array
+   * meanwhile: it may want to add the same disk.
+   *
+   * @param force also if the disk holds something
+   */
+  public IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
+    MemberSet set = members.current();
+    checkFree(device, force);
+    Superblock like = set.superblock();
+    long room = checkRoom(device, like.dataOffset());
+    if (force) { // Linux would go by an older superblock at its end, which no data may reach
+      LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
+    }
+    boolean logged =
+        kind != BitmapKind.CLUSTERED
+            || (BadBlockPlaces.areOn(like)
+                && !BadBlockPlaces.isTemporary(like, bitmap.header().slots()));
+    Superblock own =
+        like.toBuilder()
+            .without(Feature.BAD_BLOCKS)
+            .dataSize(room)
+            .devNumber(freeNumber(set))
+            .deviceUuid(env.randomUuid())
+            .devflags(0)
+            .cntCorrectedRead(0)
+            .recoveryOffset(0)
+            .events(0)
+            .devRoles(ImmutableIntArray.of())
+            .bblogSize(logged ? like.bblogSize() : 0)
+            .bblogOffset(logged ? like.bblogOffset() : 0)
+            .build();
+    Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
+    expected.add(device, member.uuid());
+    if (cluster.isShared()) { // every node writes its slot when it begins to receive
+      return IncomingDisk.show(member, isAnnouncement(device));
+    }
+    writeSlots(member);
+    if (own.bblogSize() > 0) {
+      device.write(
+          (own.superOffset() + own.bblogOffset()) * SectorRange.SECTOR_BYTES,
+          BadBlockLog.EMPTY.encode(own.bblogShift(), own.bblogSize()),
+          WriteOption.NONE);
+    }
+    device.flush();
+    return IncomingDisk.hidden(member);
+  }
+
+  /** Refuses a disk that is too small, or has too large sectors. */
+  public void checkRoom(BlockDevice device) throws ArrayException {
+    long _ = checkRoom(device, members.current().superblock().dataOffset());
+  }
+
+  private long checkRoom(BlockDevice device, long dataOffset) throws ArrayException {
+    int sector = device.blockSizes().minimum();
+    boolean alone = kind != BitmapKind.CLUSTERED;
+    if (!alone) {
+      checkClientsWriteWhole(device, sector);
+    } else if (sector > unit.bytes()) {
+      checkSectorsFit(device, sector);
+    }
+    long size = checksums.neededSectors();
+    long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
+    if (room < size && room > size / 2) {
+      throw ArrayException.failed(
+          ("%s; use a larger disk. Alternatively, shrink the file system first, because"
+                  + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
+                  + " --force")
+              .formatted(
+                  DiskFit.tooSmall(device, size, dataOffset, room),
+                  name,
+                  (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
+    }
+    int unitBytes = unit.bytes();
+    return DiskFit.checkRoom(
+        device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
+  }
+
+  /** Of a sector that is written in part, one node would bring back what another has changed. */
+  private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
+    int block = sectorSize.bytes();
+    if (sector > unit.bytes() && block >= sector) {
+      long step = sector / SectorRange.SECTOR_BYTES;
+      throw ArrayException.failed(
+          ("%s has sectors of %d bytes, and the array ends inside one; use a disk with"
+                  + " smaller sectors. Alternatively, shrink the file system first, because data"
+                  + " beyond the new size is lost, and then run mirrorctl grow %s --size %dK"
+                  + " --force, stop the array and assemble it again")
+              .formatted(
+                  device.name(), sector, name, members.current().sizeSectors() / step * step / 2));
+    }
+    if (sector > block) {
+      throw ArrayException.failed(
+          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --logical-block-size 4096 instead"
+              .formatted(device.name(), sector, block, name));
+    }
+  }
+
+  /** Whether all members can be written in sectors of this size, as they are from then on. */
+  private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
+    long step = sector / SectorRange.SECTOR_BYTES;
+    MemberSet set = members.current();
+    if (set.superblock().bitmapOffset() % step != 0) {
+      throw ArrayException.failed(
+          "%s has sectors of %d bytes, and the array's bitmap begins inside one; mirrorctl grow %s --bitmap none lets go of it, and --bitmap internal makes it in a better place"
+              .formatted(device.name(), sector, name));
+    }
+    long size = set.sizeSectors();
+    for (Leg leg : set.legs()) {
+      long room =
+          leg.member().device().sizeBytes() / SectorRange.SECTOR_BYTES
+              - leg.member().superblock().dataOffset();
+      if (!leg.isFaulty() && room < Math.ceilDiv(size, step) * step) {
+        throw ArrayException.failed(
+            ("%s has sectors of %d bytes, and the array ends inside one, as %s does; use a"
+                    + " disk with sectors of %d bytes. Alternatively, shrink the file system first,"
+                    + " because data beyond the new size is lost, and then run mirrorctl grow %s"
+                    + " --size %dK --force")
+                .formatted(
+                    device.name(),
+                    sector,
+                    leg.member(),
+                    unit.bytes(),
+                    name,
+                    size / step * step / 2));
+      }
+    }
+  }
+
+  /**
+   * A disk that comes back with its old superblock.
+   *
+   * @param attached the faulty member it is, if the array still has it
+   * @param byBitmap whether the bitmap covers the writes that the disk has missed
+   */
+  Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
+    checkRoom(candidate.device(), candidate.superblock().dataOffset());
+    Member found = Member.of(candidate, watch);
+    expected.add(found);
+    MemberSet set = members.current();
+    placeBitmap(found, set);
+    if (set.minus(attached).withNumber(found.devNumber()).isPresent()) {
+      found.superblock(
+          found.superblock().toBuilder()
+              .devNumber(freeNumber(set))
+              .devRoles(ImmutableIntArray.of())
+              .build());
+    }
+    if (byBitmap) {
+      adoptBits(candidate);
+    }
+    if (!cluster.isShared()) { // else each node writes its own when the change is made
+      if (!byBitmap) {
+        lacksAll(candidate);
+      }
+      writeSlots(found);
+      found.device().flush();
+    }
+    return found;
+  }
+
+  /** The bitmap lies where the others have it, also if this disk was away when it was made. */
+  private void placeBitmap(Member found, MemberSet set) throws ArrayException {
+    if (kind == BitmapKind.NONE) {
+      return;
+    }
+    Superblock like = set.superblock();
+    Superblock own = found.superblock().toBuilder().bitmapOffset(like.bitmapOffset()).build();
+    SectorRange area = areas.slotArea(own).range();
+    long log = own.superOffset() + own.bblogOffset();
+    boolean overLog =
+        own.bblogSize() > 0 && area.overlaps(SectorRange.ofLength(log, own.bblogSize()));
+    if (area.end() > own.dataOffset() || (overLog && !found.badBlocks().isEmpty())) {
+      throw ArrayException.failed(
+          found.disk()
+              + " has no room for the array's write-intent bitmap; add an empty disk instead,"
+              + " or run zero-superblock on this disk and add it, in which case its old contents"
+              + " are lost");
+    }
+    found.superblock(overLog ? own.toBuilder().bblogSize(0).bblogOffset(0).build() : own);
+  }
+
+  /**
+   * Whether every change since this disk dropped out still has its bit, and the disk held
+   * everything before.
+   *
+   * @param traces with which it comes back
+   */
+  public boolean isKnownToBitmap(Candidate candidate, Traces traces) throws IOException {
+    Superblock left = candidate.superblock();
+    boolean wasInSync =
+        left.isActive()
+            && left.events() > 0
+            && !left.has(Feature.REPLACEMENT)
+            && (!left.has(Feature.RECOVERY_OFFSET)
+                || left.has(Feature.RECOVERY_BITMAP)
+                || Long.compareUnsigned(left.recoveryOffset(), left.size()) >= 0);
+    return wasInSync && areMissedWritesKnown(candidate, traces);
+  }
+
+  /** Returns the sector at which the interrupted full rebuild of a returning disk can resume. */
+  long resumeOffset(Candidate candidate, Traces traces) throws IOException {
+    long checkpoint = checkpoint(candidate.superblock());
+    return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
+  }
+
+  /** Returns how far a full rebuild had progressed according to a superblock, or 0. */
+  public static long checkpoint(Superblock own) {
+    return own.isActive()
+            && AssemblyPlan.activeState(own) instanceof MemberState.Recovering state
+            && !state.replacement()
+        ? state.recoveryOffset()
+        : 0;
+  }
+
+  private boolean areMissedWritesKnown(Candidate candidate, Traces traces) throws IOException {
+    List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
+    boolean own =
+        !headers.isEmpty()
+            && headers.getFirst() instanceof BitmapHeaderRead.Valid valid
+            && valid.header().geometry().equals(bitmap.geometry());
+    return kind != BitmapKind.NONE
+        && own
+        && candidate.superblock().size() == members.current().sizeSectors()
+        && candidate.superblock().events() >= eventsCleared()
+        && traces.isCoveredNow( // it may be an older state of the disk that dropped out
+            candidate, Candidate.read(members.current().inSync().getFirst().member().device()));
+  }
+
+  /** The highest events at which any node has cleared a bit. */
+  private long eventsCleared() throws IOException {
+    long own = bitmap.header().eventsCleared();
+    return cluster.isShared() ? Math.max(own, storage.eventsClearedByOthers()) : own;
+  }
+
+  /**
+   * Lets the disk say that it has to be filled, before its slots are written: if it does not come
+   * back after all, they do not show any more that it is an older state of itself.
+   */
+  static void lacksAll(Candidate candidate) throws IOException {
+    Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
+    Superblocks.store(
+        candidate.device(), own.with(Feature.RECOVERY_OFFSET).recoveryOffset(0).build());
+  }
+
+  /** What this disk had in flight when it dropped out is copied over too. */
+  private void adoptBits(Candidate candidate) throws IOException {
+    List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
+    try {
+      for (int slot = 0; slot < headers.size(); slot++) {
+        if (headers.get(slot) instanceof BitmapHeaderRead.Valid) {
+          SlotStorage.loadSlot(candidate, slot, bitmap, true);
+        }
+      }
+      bitmap.rewriteAll();
+    } finally {
+      syncGate.wake(); // the disk may not come back after all, and the chunks are needed
+    }
+  }
+
+  /** The vacant slots; this node's own is written before the member is activated. */
+  private void writeSlots(Member member) throws IOException {
+    if (kind == BitmapKind.NONE) {
+      return;
+    }
+    BitmapHeader header = bitmap.header();
+    int slots = kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
+    BitmapArea area = SlotStorage.area(member.superblock(), bitmap.geometry(), slots);
+    BitmapHeader vacant = header.toBuilder().events(0).eventsCleared(0).build();
+    EmptySlot.writeAll(member.device(), area, slots == 1 ? header : vacant, true);
+  }
+
+  /**
+   * The disk's number may be another's by now.
+   *
+   * @param set as it is while no other node changes it
+   */
+  public Member fit(IncomingDisk announced, MemberSet set) throws IOException {
+    Member member = announced.member();
+    long _ = checkRoom(member.device(), member.superblock().dataOffset());
+    if (set.sizeSectors() != member.superblock().size()) {
+      throw ArrayException.failed("the array has got another size meanwhile; try again");
+    }
+    announced.check();
+    if (set.withNumber(member.devNumber()).isPresent()) {
+      announced.number(freeNumber(set));
+    }
+    return member;
+  }
+
+  /** Not that of a member, and, while others are free, not that of a member that may come back. */
+  private static int freeNumber(MemberSet set) {
+    Superblock any = set.superblock();
+    int lowest = -1;
+    for (int number = 0; number < Superblock.MAX_DEV; number++) {
+      if (set.withNumber(number).isEmpty()) {
+        if (any.roleOf(number) == Superblock.ROLE_SPARE) {
+          return number;
+        }
+        lowest = lowest < 0 ? number : lowest;
+      }
+    }
+    return lowest;
+  }
+}

@@ -1,0 +1,167 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.Halves;
+import io.mirrorctl.core.array.internal.assembly.Traces;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicReference;
+
+/** Whether and how a disk comes back that was a member of the array before. */
+public final class DiskReturn {
+  private final MemberChanges members;
+  private final UUID uuid;
+  private final ClusterPort cluster;
+  private final DiskPreparation preparation;
+
+  public DiskReturn(
+      UUID uuid, MemberChanges members, ClusterPort cluster, DiskPreparation preparation) {
+    this.members = members;
+    this.uuid = uuid;
+    this.cluster = cluster;
+    this.preparation = preparation;
+  }
+
+  /**
+   * The change by which a disk comes back. Whether the bitmap knows what the disk missed is asked
+   * when no other node can change the set any more: with its role vacant no bit is cleared.
+   *
+   * @param attached the faulty member that the disk is; null if the array let go of it
+   */
+  public MemberChanges.Step step(Candidate candidate, Member attached, ReturnGuard guard)
+      throws IOException {
+    int role = checkReturn(candidate, attached);
+    Traces traces = Traces.read(List.of(candidate)); // which are written over here
+    boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
+    guard.inspect(candidate, byBitmap);
+    boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
+    Member member = preparation.returning(candidate, attached, byBitmap || resumes);
+    var known = new AtomicReference<Boolean>();
+    return now -> {
+      boolean vacant =
+          vacantRole(now, role) == role
+              && (!cluster.isShared() || vacantRole(members.current(), role) == role);
+      if (!vacant) {
+        throw ArrayException.failed("role " + role + " was taken meanwhile");
+      }
+      MemberSet without = now.minus(attached);
+      if (without.withNumber(member.devNumber()).isPresent()) {
+        throw ArrayException.failed(
+            "number %d was given to another disk meanwhile; try again"
+                .formatted(member.devNumber()));
+      }
+      if (cluster.isShared() && !isAsBefore(candidate)) {
+        throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
+      }
+      if (known.get() == null) {
+        guard.confirm();
+        known.set(preparation.isKnownToBitmap(candidate, traces));
+        member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
+        // Until now, another node may have been using the disk.
+        if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
+          DiskPreparation.lacksAll(candidate);
+        }
+      }
+
+      return without.plus(new Leg(member, role, new MemberState.Recovering(0, known.get(), false)));
+    };
+  }
+
+  /** Refuses a disk that cannot come back; returns the role it would have. */
+  public int checkReturn(Candidate candidate, Member attached) throws IOException {
+    Optional<String> owner =
+        candidate.laterOwner(
+            attached != null // and so was never out of the array's hands
+                ? List.of()
+                : members.current().inSync().stream().map(Leg::member).toList());
+    if (owner.isPresent()) {
+      throw ArrayException.refused(
+          ("%s has %s, which may be newer than its md superblock; use another disk to keep"
+                  + " that data. Otherwise, %sadd --force overwrites it, and that data is lost")
+              .formatted(
+                  candidate.disk(), owner.get(), attached == null ? "" : "remove the disk, then "));
+    }
+    Superblock own = candidate.superblock();
+    MemberSet set = members.current();
+    Set<Integer> roles = set.inSync().stream().map(Leg::role).collect(toSet());
+    boolean leftByThisArray = attached != null && attached.isOwn(own);
+    if (!leftByThisArray && (own.events() > set.events() || Halves.wentOnWithout(own, roles))) {
+      throw ArrayException.refused(
+          candidate.disk()
+              + " was used without this array's members and may hold newer data; to save that"
+              + " data, stop the array, assemble the disk alone with --readonly --run, and copy"
+              + " the data. If you run zero-superblock on the disk and add it, that data is lost");
+    }
+    int role = vacantRole(set, own.role());
+    if (role < 0) {
+      throw ArrayException.failed(
+          candidate.disk()
+              + ": no role is vacant; make room for it with grow --members, or run"
+              + " zero-superblock on it and add it as a spare, in which case its old contents"
+              + " are lost");
+    }
+    return role;
+  }
+
+  private static boolean isAsBefore(Candidate candidate) throws IOException {
+    Superblock before = candidate.superblock();
+    Superblock now = Candidate.read(candidate.device()).superblock();
+    return now.events() == before.events()
+        && now.setUuid().equals(before.setUuid())
+        && now.deviceUuid().equals(before.deviceUuid());
+  }
+
+  /** The wanted role if it is vacant, else the first that is; -1 if there is none. */
+  private static int vacantRole(MemberSet set, int wanted) {
+    boolean[] taken = new boolean[set.raidDisks()];
+    set.receiving().forEach(leg -> taken[leg.role()] = true);
+    if (wanted >= 0 && wanted < taken.length && !taken[wanted]) {
+      return wanted;
+    }
+    for (int role = 0; role < taken.length; role++) {
+      if (!taken[role]) {
+        return role;
+      }
+    }
+    return -1;
+  }
+
+  /** What the disk says of itself if it was a member of this array. */
+  public Optional<Candidate> formerMember(BlockDevice device) throws IOException {
+    Candidate candidate;
+    try {
+      candidate = Candidate.read(device);
+    } catch (ArrayException notAMember) {
+      return Optional.empty();
+    }
+    boolean ours =
+        candidate.superblock().setUuid().equals(uuid) && candidate.superblock().isActive();
+    return ours ? Optional.of(candidate) : Optional.empty();
+  }
+
+  /** The same; refuses any other disk. */
+  public Candidate checkFormerMember(BlockDevice device) throws IOException {
+    Optional<Candidate> former = formerMember(device);
+    if (former.isEmpty()) { // its superblock may be gone, or describe more than the disk has
+      throw ArrayException.failed(
+          "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
+              .formatted(device.name(), ForeignData.find(device).orElse("no data")));
+    }
+    return former.get();
+  }
+}

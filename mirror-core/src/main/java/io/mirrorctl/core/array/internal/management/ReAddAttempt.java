@@ -1,0 +1,81 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskHistory;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.FailureRecord;
+import java.io.IOException;
+import java.util.function.Predicate;
+
+/**
+ * One automatic re-add of a disk. It makes the same checks as the {@code re-add} command, and also
+ * refuses a disk that is not exactly as its recorded failure left it.
+ */
+final class ReAddAttempt implements ReturnGuard {
+  private final DiskHistory history;
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+  private final Predicate<DiskHistory> isAllowed;
+
+  /**
+   * @param isAllowed evaluates the remaining guards for the current entry of the disk
+   */
+  ReAddAttempt(
+      DiskHistory history,
+      MemberChanges members,
+      ClusterPort cluster,
+      Predicate<DiskHistory> isAllowed) {
+    this.history = history;
+    this.members = members;
+    this.cluster = cluster;
+    this.isAllowed = isAllowed;
+  }
+
+  @Override
+  public void inspect(Candidate disk, boolean coveredByBitmap) throws IOException {
+    Superblock own = disk.superblock();
+    if (!own.deviceUuid().equals(history.disk().uuid())
+        || !history.failure().explains(own.events())) {
+      throw ArrayException.refused("it has been used or restored since its failure was recorded");
+    }
+    boolean hasBitmap = members.current().superblock().has(Feature.BITMAP_OFFSET);
+    // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.
+    boolean holdsCopy = own.events() > 0 && !own.has(Feature.RECOVERY_OFFSET);
+    if (hasBitmap && !coveredByBitmap && holdsCopy) {
+      throw ArrayException.refused(
+          "the bitmap does not cover what it lacks, so it may be a backup or a snapshot");
+    }
+    confirm();
+    if (history.cause() == FailureCause.NO_SPACE) {
+      checkSpace(disk);
+    }
+  }
+
+  private void checkSpace(Candidate disk) throws IOException {
+    cluster.exclusively(() -> {
+      confirm();
+      TrialWrite.run(disk.device(), disk.superblock());
+    });
+  }
+
+  @Override
+  public void confirm() throws IOException {
+    MemberSet set = members.current();
+    if (set.find(history.disk().uuid()).filter(leg -> !leg.isFaulty()).isPresent()) {
+      throw ArrayException.failed("it has already been re-added");
+    }
+    FailureRecord record =
+        members
+            .failures()
+            .update(stored -> stored.update(history, entry -> entry.extendedTo(set.events() + 1)));
+    if (record.current(history).filter(isAllowed).isEmpty()) {
+      throw ArrayException.failed("the conditions for an automatic re-add no longer held");
+    }
+  }
+}

@@ -1,0 +1,18 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.block.BlockDevice;
+import java.io.IOException;
+
+/** The disk management commands that {@link AutomaticReAdd} issues. */
+public interface ReAddCommands {
+  /** Re-adds a faulty member that is still attached. */
+  void reAdd(String disk, ReturnGuard guard) throws IOException;
+
+  /** Re-adds a former member that has been opened again. */
+  void reAdd(BlockDevice device, SearchTime timeout, ReturnGuard guard) throws IOException;
+
+  /** Removes an unused member from the set and closes it. */
+  void detach(Leg leg) throws IOException;
+}

@@ -1,0 +1,15 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.internal.member.Candidate;
+import java.io.IOException;
+
+/** Additional checks for a re-add that no operator has requested. They refuse by throwing. */
+public interface ReturnGuard {
+  ReturnGuard NONE = new ReturnGuard() {};
+
+  /** Checks the disk before anything is written to it. */
+  default void inspect(Candidate disk, boolean coveredByBitmap) throws IOException {}
+
+  /** Checks that the re-add is still wanted, while no other node can change the members. */
+  default void confirm() throws IOException {}
+}

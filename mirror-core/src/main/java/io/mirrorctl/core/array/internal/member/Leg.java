@@ -1,0 +1,34 @@
+package io.mirrorctl.core.array.internal.member;
+
+import io.mirrorctl.core.array.MemberState;
+
+/**
+ * A member's place in one {@code MemberSet}.
+ *
+ * @param member the disk
+ * @param role its raid_disk index; -1 for spares and for faulty members
+ * @param state what it is to the array
+ */
+public record Leg(Member member, int role, MemberState state) {
+
+  public boolean isInSync() {
+    return state instanceof MemberState.InSync;
+  }
+
+  public boolean isRecovering() {
+    return state instanceof MemberState.Recovering;
+  }
+
+  public boolean isFaulty() {
+    return state instanceof MemberState.Faulty;
+  }
+
+  public boolean receives() {
+    return state.receives();
+  }
+
+  public Leg with(MemberState next) {
+    boolean roleless = next instanceof MemberState.Spare || next instanceof MemberState.Faulty;
+    return new Leg(member, roleless ? -1 : role, next);
+  }
+}

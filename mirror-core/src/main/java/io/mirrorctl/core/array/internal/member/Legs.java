@@ -1,0 +1,222 @@
+package io.mirrorctl.core.array.internal.member;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.Submissions;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Runs one operation on several members in parallel and reports which failed. An interrupt of the
+ * calling thread says nothing about a member: it is kept for later.
+ */
+public final class Legs {
+  private static final System.Logger LOG = System.getLogger(Legs.class.getName());
+
+  private Legs() {}
+
+  /** An operation on one member; may be asked again if it was interrupted before it began. */
+  @FunctionalInterface
+  public interface LegOperation {
+    /** Does it on the calling thread, in as many steps as it takes. */
+    void on(Leg leg) throws IOException;
+
+    /** The same as one request, for which no thread has to wait; null if it takes steps. */
+    default @Nullable DiskRequest request(Member member) {
+      return null;
+    }
+  }
+
+  /** Writes the same to each member. */
+  public record Write(long offset, SentBytes bytes, Set<WriteOption> options)
+      implements LegOperation {
+    /**
+     * @param offset bytes of the array
+     * @param from its position stays
+     */
+    public Write(long offset, ByteBuffer from, boolean durable) {
+      this(
+          offset,
+          new SentBytes(from, AlignedBuffers.shared()),
+          durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+    }
+
+    @Override
+    public void on(Leg leg) throws IOException {
+      leg.member().write(offset, bytes.source(), options);
+    }
+
+    @Override
+    public @Nullable DiskRequest request(Member member) {
+      return member.logsBadBlocks() || !member.takesWhole(offset, bytes.length())
+          ? null
+          : member.writing(offset, bytes, options);
+    }
+  }
+
+  /** Makes durable what each member has answered. */
+  public record Flush() implements LegOperation {
+    @Override
+    public void on(Leg leg) throws IOException {
+      leg.member().flush();
+    }
+
+    @Override
+    public DiskRequest request(Member member) {
+      return member.device().flushing();
+    }
+  }
+
+  /** A member that could not do it. */
+  public record Failure(Leg leg, IOException cause) {
+    /** Also a bug or a lack of memory counts as an error of the member. */
+    public static Failure of(Leg leg, Throwable thrown) {
+      return new Failure(
+          leg,
+          thrown instanceof IOException e
+              ? e
+              : new DeviceException(IoFailure.OTHER, leg.member() + ": " + thrown, thrown));
+    }
+
+    /** Whether the member is there, and may have lost what it answered before it was flushed. */
+    public boolean isLossOnly() {
+      return DeviceException.kindOf(cause) == IoFailure.VOLATILE_LOSS;
+    }
+
+    /** Whether the error may concern only the sectors that were asked for. */
+    public boolean isOfMedium() {
+      IoFailure kind = DeviceException.kindOf(cause);
+      return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
+    }
+  }
+
+  /**
+   * Submits the operation to all members, and waits. Of those on which it takes steps, the calling
+   * thread serves the first itself. Once begun, the operation runs to its end on every member.
+   */
+  public static List<Failure> run(List<Leg> legs, LegOperation operation, Executor io) {
+    if (legs.isEmpty()) {
+      return List.of();
+    }
+    var over = new CountDownLatch(1);
+    var ends = new Ends(legs.size(), _ -> over.countDown());
+    Batch batch = Submissions.ofThread().orElse(null);
+    List<Leg> bySteps = submit(legs, operation, batch, true, ends);
+    if (!bySteps.isEmpty()) {
+      if (batch != null) {
+        batch.submit();
+      }
+      for (Leg leg : bySteps.subList(1, bySteps.size())) {
+        Env.runOrHere(io, () -> ends.ended(attempt(leg, operation)));
+      }
+      ends.ended(attempt(bySteps.getFirst(), operation));
+    } else if (batch != null) {
+      batch.submitAndTell();
+    }
+    Uninterruptibles.awaitUninterruptibly(over);
+    return ends.failures;
+  }
+
+  /**
+   * The same without waiting: all members begin with the next {@link Batch#submit}.
+   *
+   * @param legs one at least
+   * @param ended called with the failures, on a thread that must not block
+   */
+  public static void start(
+      List<Leg> legs, LegOperation operation, Batch batch, Env env, Consumer<List<Failure>> ended) {
+    var ends = new Ends(legs.size(), ended);
+    for (Leg leg : submit(legs, operation, batch, false, ends)) {
+      batch.onSubmit(() -> env.ioWhenPossible(() -> ends.ended(attempt(leg, operation))));
+    }
+  }
+
+  /** Returns the members on which the operation takes steps: it has not begun there. */
+  private static List<Leg> submit(
+      List<Leg> legs, LegOperation operation, @Nullable Batch batch, boolean waits, Ends ends) {
+    List<Leg> bySteps = new ArrayList<>(0);
+    for (Leg leg : legs) {
+      try {
+        DiskRequest request = operation.request(leg.member());
+        if (request != null) {
+          request.submit(batch, waits, thrown -> ends.ended(failure(leg, thrown)));
+          continue;
+        }
+      } catch (RuntimeException | Error e) {
+        // no memory, say; what others have begun must not stay in the batch, to go out much later
+        LOG.log(
+            Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
+      }
+      bySteps.add(leg);
+    }
+    return bySteps;
+  }
+
+  private static Optional<Failure> failure(Leg leg, @Nullable Throwable thrown) {
+    return thrown == null ? Optional.empty() : Optional.of(Failure.of(leg, thrown));
+  }
+
+  /** Gathers how an operation ends on several members. */
+  private static final class Ends {
+    private final Consumer<List<Failure>> over;
+    private final List<Failure> failures = new ArrayList<>(0);
+    private int left;
+
+    private Ends(int legs, Consumer<List<Failure>> over) {
+      this.left = legs;
+      this.over = over;
+    }
+
+    void ended(Optional<Failure> failure) {
+      synchronized (this) {
+        failure.ifPresent(failures::add);
+        if (--left > 0) {
+          return;
+        }
+      }
+      over.accept(failures);
+    }
+  }
+
+  /** Runs an operation on one member, on the calling thread; empty if it was done. */
+  public static Optional<Failure> attempt(Leg leg, LegOperation operation) {
+    try {
+      IoTask.uninterruptibly(() -> operation.on(leg));
+      return Optional.empty();
+    } catch (IOException | RuntimeException | Error e) {
+      return Optional.of(Failure.of(leg, e));
+    }
+  }
+
+  /**
+   * Whether a member says, without reading it, that all of the range is zeroes. A member that
+   * cannot report that is assumed to hold data.
+   */
+  public static boolean isHole(Leg leg, SectorRange range) {
+    List<BlockDevice.Extent> extents = new ArrayList<>();
+    boolean told =
+        attempt(
+                leg,
+                l -> extents.addAll(l.member().extents(range.startBytes(), range.lengthBytes())))
+            .isEmpty();
+    return told
+        && extents.stream().allMatch(BlockDevice.Extent::zero)
+        && extents.stream().mapToLong(BlockDevice.Extent::length).sum() >= range.lengthBytes();
+  }
+}

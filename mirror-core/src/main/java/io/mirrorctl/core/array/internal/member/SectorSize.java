@@ -1,0 +1,66 @@
+package io.mirrorctl.core.array.internal.member;
+
+import io.mirrorctl.core.format.SuperblockExtension;
+import java.util.Optional;
+
+/**
+ * The logical sector size that an array presents to its clients.
+ *
+ * <p>Partition tables and file systems depend on this size, so it is recorded once and changes only
+ * at the operator's request. It can differ from the {@link LargestSector} of the current members.
+ *
+ * @param bytes 512, 1024, 2048 or 4096
+ * @param source how the superblocks record the size
+ */
+public record SectorSize(int bytes, Source source) {
+
+  /** How the superblocks record a sector size. */
+  public enum Source {
+    /** It is in md's {@code logical_block_size}, which Linux rejects before version 6.19. */
+    MD_FIELD,
+    /** It is in the {@link SuperblockExtension}, which Linux ignores. */
+    EXTENSION,
+    /** It is in the extension, and was inferred from an ambiguous history. */
+    UNCERTAIN
+  }
+
+  /** Returns md's logical block size, or the default if that is 0. */
+  public static SectorSize of(int logicalBlockSize, int defaultBytes) {
+    return logicalBlockSize != 0
+        ? new SectorSize(logicalBlockSize, Source.MD_FIELD)
+        : new SectorSize(defaultBytes, Source.EXTENSION);
+  }
+
+  /** Returns the value of md's {@code logical_block_size} field. */
+  public int logicalBlockSize() {
+    return source == Source.MD_FIELD ? bytes : 0;
+  }
+
+  /**
+   * Returns the extension that records this size. It does not repeat md's field, because the copy
+   * would be stale after an earlier release has cleared that field.
+   */
+  public SuperblockExtension extension(boolean expectsChecksums) {
+    return new SuperblockExtension(
+        source == Source.MD_FIELD ? 0 : bytes, source == Source.UNCERTAIN, expectsChecksums);
+  }
+
+  /**
+   * Returns a warning if a member has larger sectors that clients see now or may have seen before.
+   */
+  public Optional<String> warning(String array, int memberBytes, boolean shared) {
+    if (memberBytes <= bytes) {
+      return Optional.empty();
+    }
+    if (shared) {
+      return Optional.of(
+          "the array records %1$d-byte sectors, but the cluster serves the %2$d-byte sectors of its disks; assemble it from disks with %1$d-byte sectors, or, if its partitions and file systems work, record the new size with the --sector-size option of grow"
+              .formatted(bytes, memberBytes));
+    }
+    return source == Source.UNCERTAIN
+        ? Optional.of(
+            "the array keeps its %1$d-byte sectors, but Linux may have used it with the larger sectors of its disks; if its partitions and file systems work, confirm the size with mirrorctl grow %2$s --sector-size 512; otherwise specify the sector size of the disks, usually 4096"
+                .formatted(bytes, array))
+        : Optional.empty();
+  }
+}

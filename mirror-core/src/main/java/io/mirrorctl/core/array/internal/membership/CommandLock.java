@@ -1,0 +1,20 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import io.mirrorctl.core.array.internal.member.IoTask;
+import java.io.IOException;
+import java.util.concurrent.locks.ReentrantLock;
+
+/** Serializes the operator's commands that change the disks, the size or the checksums. */
+public final class CommandLock {
+  private final ReentrantLock lock = new ReentrantLock();
+
+  /** Runs a command while no other thread runs one. */
+  public void run(IoTask command) throws IOException {
+    lock.lock();
+    try {
+      command.run();
+    } finally {
+      lock.unlock();
+    }
+  }
+}

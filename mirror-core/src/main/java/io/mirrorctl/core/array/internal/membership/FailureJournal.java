@@ -1,0 +1,104 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureRecord;
+import io.mirrorctl.core.readd.FailureStore;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Instant;
+import java.time.InstantSource;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.function.UnaryOperator;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Writes the failures that this node observes to the array's {@link FailureStore}. Reports are
+ * queued until they are stored, so an unavailable store never prevents a member from being failed.
+ *
+ * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
+ */
+public final class FailureJournal {
+  private static final System.Logger LOG = System.getLogger(FailureJournal.class.getName());
+
+  /** Bounds the queue of an array that never gets a store. */
+  private static final int MAX_PENDING = 256;
+
+  private record Report(DiskId disk, DiskFailure failure, Instant time) {}
+
+  private final InstantSource clock;
+  private final Queue<Report> pending = new ConcurrentLinkedQueue<>();
+  private volatile @Nullable FailureStore store;
+
+  FailureJournal(InstantSource clock) {
+    this.clock = clock;
+  }
+
+  public void open(FailureStore opened) {
+    store = opened;
+  }
+
+  public boolean isOpen() {
+    return store != null;
+  }
+
+  /** Queues a report without blocking. */
+  public void report(DiskId disk, DiskFailure failure) {
+    if (isOpen() || pending.size() < MAX_PENDING) {
+      pending.add(new Report(disk, failure, clock.instant()));
+    }
+  }
+
+  /** Queues a report for each member that a membership change fails. */
+  public void reportFailures(MemberSet before, MemberSet after) {
+    for (Leg leg : before.notFaulty()) {
+      Member member = leg.member();
+      if (after.find(member).filter(Leg::isFaulty).isPresent()) {
+        report(
+            member.id(), new DiskFailure(member.failureCause(), before.events(), after.events()));
+      }
+    }
+  }
+
+  /** Stores the queued reports, or keeps them for the next update if that fails. */
+  public void flush() {
+    if (pending.isEmpty()) {
+      return;
+    }
+    try {
+      var _ = read();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "cannot record why a disk failed: {0}", e.getMessage());
+    }
+  }
+
+  /** Stores the queued reports and returns the record. */
+  public FailureRecord read() throws IOException {
+    return update(record -> record);
+  }
+
+  /** Stores the queued reports together with a change. Without a store, the record is empty. */
+  @CanIgnoreReturnValue
+  public FailureRecord update(UnaryOperator<FailureRecord> change) throws IOException {
+    FailureStore target = store;
+    if (target == null) {
+      return FailureRecord.EMPTY;
+    }
+    List<Report> reports = List.copyOf(pending);
+    FailureRecord result =
+        target.update(stored -> {
+          FailureRecord record = stored;
+          for (Report report : reports) {
+            record = record.failed(report.disk(), report.failure(), report.time());
+          }
+          return change.apply(record);
+        });
+    pending.removeAll(reports);
+    return result;
+  }
+}

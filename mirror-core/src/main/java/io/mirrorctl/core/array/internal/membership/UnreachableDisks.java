@@ -1,0 +1,84 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.env.Timeouts;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+
+/**
+ * Fails a member of a shared array whose disk server no node can reach, so that a dead host stalls
+ * clients for only one session timeout. {@link SilentDisks} handles all other cases later,
+ * including a server that is connected but slow.
+ *
+ * <p>No disk is failed while this node has no lease or no other copy, or shortly afterwards. After
+ * a network outage, the disk that reconnects first therefore does not cause the others to be
+ * failed.
+ *
+ * <p>Threading: any thread.
+ */
+public final class UnreachableDisks {
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+  private final BooleanSupplier reAdds;
+  private final Ticker ticker;
+
+  /** The time before which no disk is overdue, because this node was recently isolated. */
+  private volatile long graceEndNanos;
+
+  /**
+   * @param reAdds whether a failed member will be re-added automatically
+   */
+  public UnreachableDisks(
+      MemberChanges members, ClusterPort cluster, BooleanSupplier reAdds, Ticker ticker) {
+    this.members = members;
+    this.cluster = cluster;
+    this.reAdds = reAdds;
+    this.ticker = ticker;
+    this.graceEndNanos = ticker.read();
+  }
+
+  /** Checks a disk for which requests are waiting without a connection. It does not block. */
+  public void check(MemberDevice device) {
+    cluster.serverUnreachable();
+    if (!device.hasLease() || availableCopies().findAny().isEmpty()) {
+      graceEndNanos = ticker.read() + Timeouts.RECONNECT_AFTER_OUTAGE.toNanos();
+    } else if (isOverdue(device)) {
+      // The regroup that removes the dead host's node must not wait for its disk.
+      device.leaveBehind();
+      members
+          .current()
+          .first(member -> member.device() == device)
+          .map(Leg::member)
+          .ifPresent(member -> cluster.confirmUnreachable(member.devNumber(), () -> fail(member)));
+    }
+  }
+
+  private boolean isOverdue(MemberDevice device) {
+    return device.isUnreachableFor(cluster.unreachableDiskTimeout().toNanos())
+        && ticker.read() - graceEndNanos >= 0
+        && reAdds.getAsBoolean()
+        && availableCopies().anyMatch(copy -> !copy.isSilent());
+  }
+
+  private Stream<MemberDevice> availableCopies() {
+    return members.current().inSync().stream()
+        .map(leg -> leg.member().device())
+        .filter(MemberDevice::isAvailable);
+  }
+
+  private void fail(Member member) {
+    if (isOverdue(member.device())) {
+      String cause =
+          "no answer for %d s; %s"
+              .formatted(
+                  cluster.unreachableDiskTimeout().toSeconds(),
+                  member.device().trouble().orElse("its disk server is unreachable"));
+      boolean _ = members.condemn(member, Condemned.Verdict.of(new MemberState.Faulty(cause)));
+    }
+  }
+}

@@ -1,0 +1,68 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
+import java.io.IOException;
+
+/** Whether a member's device still leads to the member's disk. Only reads. */
+public final class DiskProof {
+  private DiskProof() {}
+
+  /** Whether both superblocks are of one disk, in whatever state. */
+  static boolean isSameDisk(Superblock one, Superblock other) {
+    return one.setUuid().equals(other.setUuid()) && one.deviceUuid().equals(other.deviceUuid());
+  }
+
+  /**
+   * Reads the disk of a member that is to come back.
+   *
+   * @throws ArrayException if the device holds anything else, which stays as it is, or if the disk
+   *     cannot be a member as it is
+   */
+  public static Candidate read(Member member, MemberSet set) throws IOException {
+    BlockDevice device = member.device();
+    MemberMetadata metadata = MemberMetadata.read(device);
+    SuperblockRead read = metadata.superblock();
+    boolean isSame =
+        read.examinable().filter(found -> isSameDisk(found, member.superblock())).isPresent();
+    if (isSame || read instanceof SuperblockRead.Corrupt) {
+      return Candidate.of(device, metadata);
+    }
+    throw ArrayException.refused(
+        ("%s is not the disk that it was: it has %s; if disks were swapped, reconnect"
+                + " the correct one. If this is its replacement, use add instead of re-add;"
+                + " its current contents are then lost")
+            .formatted(member.disk(), contents(device, read, set)));
+  }
+
+  private static String contents(BlockDevice device, SuperblockRead read, MemberSet set)
+      throws IOException {
+    return read.examinable().isPresent()
+        ? describe(read, set)
+        : ForeignData.find(device).orElse("no data");
+  }
+
+  /** What a disk has in the place of a superblock, for people. */
+  static String describe(SuperblockRead read, MemberSet set) {
+    if (read.examinable().isEmpty()) {
+      return read instanceof SuperblockRead.Corrupt
+          ? "a damaged md superblock"
+          : "no md superblock";
+    }
+    Superblock found = read.examinable().get();
+    return set.legs().stream()
+        .map(Leg::member)
+        .filter(other -> isSameDisk(found, other.superblock()))
+        .findFirst()
+        .map(other -> "the disk that the array also uses as " + other.disk())
+        .orElseGet(() -> ForeignData.describe(found));
+  }
+}

@@ -1,0 +1,257 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.metadata.MemberProof.Stranger;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.VolatileDevice;
+import io.mirrorctl.core.block.WrongDiskException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The disks that an array expects where it writes. Whatever answers after a connection was lost has
+ * to {@linkplain MemberProof prove} that it is the disk, or the array counts it as away. Disks of
+ * this host have no connection, and are {@linkplain #check looked at} now and then: another file
+ * may have been copied over one, or a volume may have got other storage.
+ *
+ * <p>Threading: any thread. No lock is held while a disk is read.
+ */
+public final class ExpectedDisks {
+  private static final System.Logger LOG = System.getLogger(ExpectedDisks.class.getName());
+
+  /** So often a disk of this host is looked at, at most. */
+  private static final long LOOK_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /** Longer than a node takes to give up an array of which it has lost a disk. */
+  private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(60);
+
+  /** By what a disk is judged. */
+  public enum Look {
+    /** What this node has written there; not if it was looked at a moment ago. */
+    BRIEF,
+    /** Also what other nodes write, if that has been missing for long. */
+    PATIENT,
+    /** Also what other nodes write: it does not come to a copy. */
+    CLOSE
+  }
+
+  private final MemberChanges members;
+  private final MemberProof proof;
+  private final boolean isShared;
+  private final Consumer<ArrayEvent> events;
+  private final Ticker ticker;
+  private final Map<UUID, Expected> all = new ConcurrentHashMap<>();
+  private volatile Consumer<String> whenTaken = _ -> {};
+  private volatile Consumer<String> whenLastIsLost = _ -> {};
+
+  public ExpectedDisks(
+      MemberChanges members,
+      MemberProof proof,
+      boolean isShared,
+      Consumer<ArrayEvent> events,
+      Ticker ticker) {
+    this.members = members;
+    this.proof = proof;
+    this.isShared = isShared;
+    this.events = events;
+    this.ticker = ticker;
+  }
+
+  /**
+   * Expects this disk at the far end of the device from now on, also if its superblock is yet to be
+   * written: a connection that is lost before ends what is being done with the disk.
+   *
+   * @param uuid the disk's own
+   */
+  public void add(BlockDevice device, UUID uuid) {
+    if (device instanceof VolatileDevice disk) {
+      var expected = new Expected(device.name(), uuid, disk.isRemote());
+      MemberSet set = members.current();
+      all.keySet().removeIf(other -> !set.has(other)); // they have left the array
+      all.put(uuid, expected);
+      disk.admitBy(expected);
+    }
+    if (device instanceof MemberDevice member) {
+      member.followShutdowns();
+    }
+  }
+
+  /**
+   * The same for a member whose superblock was read: the connection may have changed since.
+   *
+   * @throws ArrayException if another disk is there now
+   */
+  public void add(Member member) throws ArrayException {
+    add(member.device(), member.uuid());
+    Expected expected = all.get(member.uuid());
+    if (expected == null || !expected.isRemote) {
+      return;
+    }
+    Optional<Stranger> other;
+    try {
+      other = proof.other(member.device(), member.uuid(), true);
+    } catch (IOException e) {
+      return; // the array deals with a disk that cannot be read
+    }
+    if (other.isPresent()) {
+      throw ArrayException.failed(
+          "another disk has appeared at %s since it was opened: it has %s"
+              .formatted(member, other.get().contents()));
+    }
+  }
+
+  /**
+   * The listeners get the reason why the array has to end here.
+   *
+   * @param taken somebody else has it in use
+   * @param lastIsLost another disk has come in the place of the last member with all data
+   */
+  public void whenLost(Consumer<String> taken, Consumer<String> lastIsLost) {
+    whenTaken = taken;
+    whenLastIsLost = lastIsLost;
+  }
+
+  /**
+   * As {@link #check(Leg, Look)}, before a write of metadata: that may be the first after a rest.
+   */
+  public void check(Leg leg) throws DeviceException {
+    check(leg, Look.BRIEF);
+  }
+
+  /**
+   * Looks whether a disk of this host is still the member, and fails the member if not. One that
+   * cannot be read passes: the array deals with it.
+   *
+   * @throws DeviceException if it is another disk
+   */
+  public void check(Leg leg, Look how) throws DeviceException {
+    Expected expected = all.get(leg.member().uuid());
+    if (expected == null || (expected.isRemote && !(how != Look.BRIEF && isShared))) {
+      return;
+    }
+    Stranger other = expected.look(leg.member().device(), how).orElse(null);
+    if (other == null) {
+      return;
+    }
+    var cause =
+        new DeviceException(IoFailure.GONE, "another disk is there, with " + other.contents());
+    String reason = "%s has %s".formatted(leg.member(), other.contents());
+    if (other.isTaken()) {
+      whenTaken.accept(reason);
+    } else if (!members.condemn(new Legs.Failure(leg, cause))) {
+      whenLastIsLost.accept(reason);
+    }
+    throw cause;
+  }
+
+  /** Members in whose place another disk answers, until their server has them again. */
+  public List<ArrayWait> waits() {
+    MemberSet set = members.current();
+    return all.values().stream()
+        .filter(expected -> expected.isRemote && set.has(expected.uuid))
+        .map(expected -> expected.found)
+        .filter(found -> found != null)
+        .<ArrayWait>map(found ->
+            new ArrayWait.OtherDisk(
+                found.disk,
+                found.contents,
+                TimeUnit.NANOSECONDS.toMillis(ticker.read() - found.since)))
+        .toList();
+  }
+
+  /** Another disk at a member's address, since when by the ticker. */
+  private record Found(String disk, String contents, long since) {}
+
+  private final class Expected implements VolatileDevice.Admission {
+    private final String name;
+    private final UUID uuid;
+    private final boolean isRemote;
+    private volatile @Nullable Found found;
+    private volatile long lookedAt = ticker.read();
+
+    /** Since when only what other nodes write has been missing; null if it is not. */
+    private volatile @Nullable Long laggingSince;
+
+    Expected(String name, UUID uuid, boolean isRemote) {
+      this.name = name;
+      this.uuid = uuid;
+      this.isRemote = isRemote;
+    }
+
+    Optional<Stranger> look(BlockDevice disk, Look how) {
+      long begun = ticker.read();
+      if (how == Look.BRIEF && begun - lookedAt < LOOK_NANOS) {
+        return Optional.empty();
+      }
+      try {
+        Optional<Stranger> other = proof.other(disk, uuid, how != Look.BRIEF);
+        lookedAt = begun;
+        if (how == Look.PATIENT && isBearable(other, begun)) {
+          return Optional.empty();
+        }
+        note(other);
+        return other;
+      } catch (IOException e) {
+        return Optional.empty();
+      }
+    }
+
+    private boolean isBearable(Optional<Stranger> other, long now) {
+      if (other.filter(Stranger::isByOthers).isEmpty()) {
+        laggingSince = null;
+        return false;
+      }
+      Long since = laggingSince;
+      if (since == null) {
+        laggingSince = now;
+      }
+      return since == null || now - since < PATIENCE_NANOS;
+    }
+
+    @Override
+    public void check(BlockDevice disk) throws IOException {
+      Optional<Stranger> other = proof.other(disk, uuid, true);
+      note(other);
+      if (other.isPresent()) {
+        throw new WrongDiskException("another disk answers, with " + other.get().contents());
+      }
+    }
+
+    private void note(Optional<Stranger> other) {
+      Found before = found;
+      if (other.isEmpty()) {
+        found = null;
+        return;
+      }
+      String contents = other.get().contents();
+      if (before == null || !before.contents.equals(contents)) {
+        found = new Found(name, contents, before == null ? ticker.read() : before.since);
+        LOG.log(
+            Level.WARNING,
+            "{0} is not used: another disk has appeared there, with {1}",
+            name,
+            contents);
+        events.accept(new ArrayEvent.OtherDisk(name, contents));
+      }
+    }
+  }
+}

@@ -1,0 +1,56 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ClaimArea;
+import io.mirrorctl.core.format.DamageArea;
+import io.mirrorctl.core.format.Superblock;
+import java.util.List;
+import java.util.Optional;
+
+/** Locates the bitmap, the ownership record and the damage record on a member. */
+public final class MetadataAreas {
+  private final BitmapKind kind;
+  private final WriteIntentBitmap bitmap;
+
+  public MetadataAreas(BitmapKind kind, WriteIntentBitmap bitmap) {
+    this.kind = kind;
+    this.bitmap = bitmap;
+  }
+
+  /** Returns the location of the bitmap's slots, at their current size. */
+  public BitmapArea slotArea(Superblock own) {
+    return SlotStorage.area(own, bitmap.geometry(), bitmap.header().slots());
+  }
+
+  /** Returns the location of a member's ownership record, or empty if it has no room for one. */
+  public Optional<ClaimArea> claimArea(Member member) {
+    Superblock own = member.superblock();
+    return ClaimArea.fits(member.device()) ? ClaimArea.of(own, slotArea(own)) : Optional.empty();
+  }
+
+  /**
+   * Returns the sectors of a member's bitmap and ownership records. Called inside the gate, because
+   * the bitmap can be resized.
+   */
+  public List<SectorRange> slotSectors(Superblock own) {
+    if (kind == BitmapKind.NONE) {
+      return List.of();
+    }
+    BitmapArea slots = slotArea(own);
+    return ClaimArea.of(own, slots)
+        .map(claims -> List.of(slots.range(), claims.range()))
+        .orElse(List.of(slots.range()));
+  }
+
+  /** Returns the location of a member's damage record, or empty if it has no room for one. */
+  public Optional<DamageArea> damageArea(Member member) {
+    Superblock own = member.superblock();
+    return ClaimArea.fits(member.device())
+        ? DamageArea.of(own, slotSectors(own))
+        : Optional.empty();
+  }
+}

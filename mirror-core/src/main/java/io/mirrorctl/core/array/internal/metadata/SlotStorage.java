@@ -1,0 +1,344 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.BitmapPage;
+import io.mirrorctl.core.bitmap.BitmapStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.SlotImage;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.Trace;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+
+/**
+ * One slot's bitmap area on the members: every page goes to all members that receive writes, and is
+ * durable on those that remain when the call returns. An array without a bitmap, and one that is
+ * only read, keeps its bits in memory.
+ */
+public final class SlotStorage implements BitmapStorage {
+  private final MemberWrites writes;
+  private final MemberChanges members;
+  private final int slot;
+  private final boolean inMemory;
+  private volatile BitmapGeometry geometry;
+  private volatile boolean ownsAll;
+  private volatile Legs.LegOperation look = _ -> {};
+  private volatile IoTask beforeFlush = () -> {};
+
+  public SlotStorage(
+      MemberWrites writes,
+      MemberChanges members,
+      int slot,
+      BitmapGeometry geometry,
+      boolean inMemory) {
+    this.writes = writes;
+    this.members = members;
+    this.slot = slot;
+    this.geometry = geometry;
+    this.inMemory = inMemory;
+  }
+
+  /** The check fails if another disk has come in the place of a member. */
+  public void checkDisksBy(Legs.LegOperation check) {
+    look = check;
+  }
+
+  /** The task writes what else has to be durable before bits are cleared. */
+  public void beforeFlush(IoTask task) {
+    beforeFlush = task;
+  }
+
+  /** This node's own. */
+  public int slot() {
+    return slot;
+  }
+
+  public void geometry(BitmapGeometry next) {
+    geometry = next;
+  }
+
+  @Override
+  public void writePages(List<BitmapPage> pages) throws IOException {
+    if (!inMemory) {
+      writes.toReceivers(leg -> {
+        look.on(leg); // the first write after a rest comes here before it writes
+        Member member = leg.member();
+        member.exclusively(() -> writePages(member, pages));
+      });
+    }
+  }
+
+  @Override
+  public void flushMembers() throws IOException {
+    beforeFlush.run();
+    writes.flushReceivers();
+  }
+
+  @Override
+  public OptionalLong clearableAtEvents() {
+    MemberSet set = members.current();
+    return set.isComplete() && !members.isUnsettled() && !writes.isDoubtful()
+        ? OptionalLong.of(set.events())
+        : OptionalLong.empty();
+  }
+
+  private void writePages(Member member, List<BitmapPage> pages) throws IOException {
+    BitmapArea area = area(member.superblock(), geometry, slot + 1);
+    boolean single = pages.size() == 1;
+    for (BitmapPage page : pages) {
+      member
+          .device()
+          .write(
+              area.pageOffsetBytes(slot, page.index()),
+              page.image().duplicate(),
+              single ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+    }
+    if (!single) {
+      member.flush();
+    }
+  }
+
+  /**
+   * Writes the first page to one member as it is at the moment, so that it makes no difference. To
+   * be called {@code Member.exclusively}.
+   */
+  public void writeFirstPage(Member member, WriteIntentBitmap bitmap) throws IOException {
+    if (inMemory) {
+      return;
+    }
+    ByteBuffer image = ByteBuffer.allocate(BitmapPage.BYTES);
+    bitmap.copyFirstPage(image);
+    writePages(member, List.of(new BitmapPage(0, image)));
+  }
+
+  /** From now on this node answers for the slots of all others too, which are empty. */
+  public void ownAllSlots() {
+    ownsAll = true;
+  }
+
+  /**
+   * Empties the slots of other nodes on members that are being filled, if this node answers for
+   * them: what was there when a member joined means nothing.
+   */
+  public void writeVacantSlots(BitmapHeader own) throws IOException {
+    if (inMemory || !ownsAll || own.slots() == 1) {
+      return;
+    }
+    writes.toReceivers(leg -> {
+      if (leg.isRecovering()) {
+        vacate(leg.member(), own, Set.of());
+        leg.member().flush();
+      }
+    });
+  }
+
+  /**
+   * Gives a member that begins to receive its copy of this node's slot, and of all others if asked.
+   * I/O is held.
+   *
+   * @param inUse the slots of other nodes, which they write once more; empty if nothing else is to
+   *     be written
+   */
+  public void introduce(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
+      throws IOException {
+    BitmapHeader own = bitmap.header();
+    BitmapArea area = area(member.superblock(), geometry, own.slots());
+    if (inUse.isPresent()) {
+      vacate(member, own, inUse.get());
+      for (int number : inUse.get()) {
+        copySlot(number, area, member);
+      }
+    }
+    bitmap.copyTo((index, image) ->
+        member.device().write(area.pageOffsetBytes(slot, index), image, WriteOption.NONE));
+    member.flush();
+  }
+
+  /**
+   * Empties the slots that no node writes on a member that is not in sync.
+   *
+   * @param inUse the slots of other nodes
+   */
+  void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
+    BitmapArea area = area(member.superblock(), geometry, own.slots());
+    BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
+    for (int number = 0; number < own.slots(); number++) {
+      if (number != slot && !inUse.contains(number)) {
+        EmptySlot.write(member.device(), area, number, vacant);
+      }
+    }
+  }
+
+  /**
+   * Records a new array size in the slots that no node writes; their bits stay, as a dead node may
+   * have left some. I/O is held.
+   *
+   * @param inUse the slots of other nodes
+   */
+  void resizeVacantSlots(Member member, BitmapHeader own, BitmapGeometry next, Set<Integer> inUse)
+      throws IOException {
+    BitmapArea area = area(member.superblock(), next, own.slots());
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (int number = 0; number < own.slots(); number++) {
+      if (number == slot || inUse.contains(number)) {
+        continue;
+      }
+      member.device().read(area.pageOffsetBytes(number, 0), page.clear());
+      if (BitmapHeaderCodec.decode(page.clear()) instanceof BitmapHeaderRead.Valid(var header)) {
+        BitmapHeaderCodec.encodeInto(
+            page, header.toBuilder().syncSize(next.syncSizeSectors()).build());
+        member.device().write(area.pageOffsetBytes(number, 0), page, WriteOption.NONE);
+      }
+    }
+    member.flush();
+  }
+
+  /**
+   * Another node's slot as an in-sync member has it. That node writes it anew when it hears of the
+   * member, but one that is about to leave with bits set does nothing more than answer.
+   */
+  private void copySlot(int number, BitmapArea area, Member to) throws IOException {
+    IOException failure = new DeviceException(IoFailure.OTHER, "no in-sync member to copy from");
+    for (Leg leg : members.readable()) {
+      try {
+        copySlot(number, leg.member(), area, to);
+        return;
+      } catch (IOException e) {
+        failure = e;
+      }
+    }
+    throw failure;
+  }
+
+  private void copySlot(int number, Member from, BitmapArea area, Member to) throws IOException {
+    BitmapArea source = area(from.superblock(), geometry, area.slots());
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    for (long index = 0; index < geometry.pages(); index++) {
+      from.device().read(source.pageOffsetBytes(number, index), page.clear());
+      to.device().write(area.pageOffsetBytes(number, index), page.flip(), WriteOption.NONE);
+    }
+  }
+
+  /**
+   * Adds the bits of another node's slot, as every in-sync member has them, to the bitmap. A member
+   * on which they cannot be read is failed, as it may be the only one with a bit.
+   */
+  public void load(int other, WriteIntentBitmap bitmap) throws IOException {
+    load(other, bitmap, false);
+  }
+
+  /** Loads a slot; see {@link WriteIntentBitmap#load(BitmapGeometry, ByteBuffer, boolean)}. */
+  public void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
+    for (Leg leg : members.readable()) {
+      try {
+        loadSlot(Candidate.read(leg.member().device()), other, bitmap, tracked);
+      } catch (IOException e) {
+        writes.lose(new Legs.Failure(leg, e));
+        throw new DeviceException(
+            DeviceException.kindOf(e),
+            "bitmap slot %d cannot be read: %s".formatted(other, e.getMessage()),
+            e);
+      }
+    }
+  }
+
+  /**
+   * Adds the bits of a slot, as one disk has them, to the bitmap. A slot made for another size
+   * counts as far as it goes; what is beyond is needed.
+   */
+  public static void loadSlot(
+      Candidate candidate, int slot, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
+    SlotImage image = candidate.metadata().readSlot(candidate.device(), slot);
+    BitmapGeometry then = image.geometry();
+    BitmapGeometry now = bitmap.geometry();
+    if (then.equals(now)) {
+      bitmap.load(now, image.bits(), tracked);
+      return;
+    }
+    byte[] fitted = new byte[Math.toIntExact(now.bitmapBytes())];
+    if (then.chunkBytes() == now.chunkBytes()) {
+      ByteBuffer bits = image.bits();
+      int known = Math.min(fitted.length, bits.remaining());
+      bits.get(fitted, 0, known);
+      if (then.syncSizeSectors() < now.syncSizeSectors()) {
+        Arrays.fill(fitted, Math.max(0, known - 1), fitted.length, (byte) 0xFF);
+      }
+    } else {
+      Arrays.fill(fitted, (byte) 0xFF);
+    }
+    bitmap.load(now, ByteBuffer.wrap(fitted), tracked);
+  }
+
+  /**
+   * Raises what this node's slot says of cleared bits to what any slot says: the slot that is
+   * emptied next may be the only one that says it.
+   */
+  public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
+    long cleared = eventsClearedByOthers();
+    if (cleared > bitmap.header().eventsCleared()) {
+      bitmap.updateHeader(header ->
+          header.toBuilder().eventsCleared(Math.max(cleared, header.eventsCleared())).build());
+    }
+  }
+
+  /** The highest events_cleared of all slots of all in-sync members. */
+  public long eventsClearedByOthers() throws IOException {
+    long cleared = 0;
+    for (Leg leg : members.readable()) {
+      cleared = Math.max(cleared, Candidate.read(leg.member().device()).eventsCleared());
+    }
+    return cleared;
+  }
+
+  /** Empties another node's slot on every receiving member, durably. */
+  public void clear(int other, BitmapHeader own) throws IOException {
+    BitmapHeader empty = own.toBuilder().events(0).build();
+    Trace last = traceOf(other);
+    Trace next = last.isKnown() ? last.next(1) : last;
+    writes.toReceivers(leg -> {
+      EmptySlot.write(
+          leg.member().device(),
+          area(leg.member().superblock(), geometry, own.slots()),
+          other,
+          empty,
+          next);
+      leg.member().flush();
+    });
+  }
+
+  /** The highest that an in-sync member has. */
+  private Trace traceOf(int other) throws IOException {
+    Trace last = Trace.NONE;
+    for (Leg leg : members.readable()) {
+      BlockDevice device = leg.member().device();
+      last = last.max(Candidate.read(device).metadata().readTrace(device, other));
+    }
+    return last;
+  }
+
+  /** Where the slots are on a member. */
+  public static BitmapArea area(Superblock superblock, BitmapGeometry geometry, int slots) {
+    return new BitmapArea(superblock.superOffset() + superblock.bitmapOffset(), geometry, slots);
+  }
+}

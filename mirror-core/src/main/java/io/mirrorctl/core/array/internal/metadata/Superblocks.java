@@ -1,0 +1,415 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import static java.util.stream.Collectors.partitioningBy;
+
+import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockExtension;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * Writes the superblocks of all members that are not faulty: the same array part on each, durable
+ * before the call returns (invariant I5).
+ */
+public final class Superblocks {
+  /**
+   * Metadata whose location depends on the size in the superblocks. Both calls occur while I/O is
+   * held.
+   */
+  public interface ResizeListener {
+    /** Called before superblocks with another size are written. Returns the members that failed. */
+    List<Legs.Failure> resizing(MemberSet next);
+
+    /** Called when this node has switched to the new size. */
+    void resized();
+  }
+
+  private final Env env;
+  private volatile Optional<ResizeListener> resizeListener = Optional.empty();
+  private volatile SectorSize sectorSize;
+  private volatile BitmapKind kind;
+  private volatile Optional<BitmapChange> bitmapChange = Optional.empty();
+  private volatile boolean keepsRedo;
+  private volatile Optional<ChecksumArea> checksums = Optional.empty();
+
+  /** Whether checksums are enabled although they may not be maintained at the moment. */
+  private volatile boolean checksumsPending;
+
+  /** Sectors known in sync; MAX_SECTOR when clean, 0 while the array may be written. */
+  private volatile long resyncOffset;
+
+  public Superblocks(BitmapKind kind, SectorSize sectorSize, Env env) {
+    this.kind = kind;
+    this.sectorSize = sectorSize;
+    this.env = env;
+  }
+
+  /** The bitmap that the members have to get before their superblocks are written, if any. */
+  Optional<BitmapChange> bitmapChange() {
+    return bitmapChange;
+  }
+
+  /** What all superblocks say from now on: see {@link Superblock#keepsRedo}. */
+  public void keepsRedo(boolean value) {
+    keepsRedo = value;
+  }
+
+  /** What all superblocks say from now on: see {@link Superblock#keepsChecksums}. */
+  public void keepsChecksums(Optional<ChecksumArea> area) {
+    checksums = area;
+  }
+
+  public void resizeListener(Optional<ResizeListener> listener) {
+    resizeListener = listener;
+  }
+
+  /** Returns the listener, if there is one and the two sets differ in size. */
+  public Optional<ResizeListener> resizeListener(MemberSet before, MemberSet next) {
+    return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
+  }
+
+  /** Which bitmap the superblocks record from now on. */
+  public void changeBitmap(BitmapChange change) {
+    kind = change.kind();
+    bitmapChange = Optional.of(change);
+  }
+
+  /** Sets the sector size that all superblocks record from now on. */
+  public void sectorSize(SectorSize size) {
+    sectorSize = size;
+  }
+
+  /**
+   * While this is set, the superblocks record {@link SuperblockExtension#expectsChecksums} even
+   * without a checksum area, so that a crash cannot disable checksums silently.
+   */
+  public void checksumsPending(boolean pending) {
+    checksumsPending = pending;
+  }
+
+  public boolean areChecksumsPending() {
+    return checksumsPending;
+  }
+
+  /**
+   * Returns the creation time to write, without the microseconds that earlier releases stored.
+   *
+   * <p>mdadm refuses to assemble disks whose creation times differ. The correction therefore does
+   * not begin while a member is missing or faulty, but it is always completed once any member has
+   * it.
+   */
+  private static long ctime(Superblock own, MemberSet set) {
+    long seconds = own.ctimeSeconds();
+    boolean allWritable = !set.isDegraded() && set.legs().stream().noneMatch(Leg::isFaulty);
+    boolean begun =
+        set.legs().stream().anyMatch(leg -> leg.member().superblock().ctime() == seconds);
+    return allWritable || begun ? seconds : own.ctime();
+  }
+
+  public void resyncOffset(long sectors) {
+    resyncOffset = sectors;
+  }
+
+  long resyncOffset() {
+    return resyncOffset;
+  }
+
+  /**
+   * Gives lagging members that are to be filled the events that the others have. From the next
+   * {@link #write} on, the others count on these members, and would consider them stale.
+   */
+  public List<Legs.Failure> catchUp(MemberSet set) {
+    Superblock newest = newest(set);
+    List<Leg> behind =
+        set.legs().stream().filter(leg -> leg.isRecovering() && isBehind(leg, newest)).toList();
+    return Legs.run(behind, leg -> writeOne(leg, caughtUp(leg, newest)), env.io());
+  }
+
+  /**
+   * Writes the in-sync members first: if none of them can be written, no spare and no member that
+   * is being filled records higher events, beside which the in-sync members would look stale.
+   *
+   * <p>Lagging in-sync members come first: if this node dies between two members, none lags by two
+   * events and so looks stale. If several lag, they first get the same events as the others.
+   *
+   * @param before the set that the superblocks record now
+   * @param concludes whether {@link #conclude} follows: members in sync then say of those that go
+   *     that they are leaving, and nothing yet by which the array could start without them
+   */
+  public List<Legs.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
+    ImmutableIntArray roles = roles(before, set);
+    Legs.LegOperation inSync = leg -> writeInSync(leg, compose(leg, set, roles), concludes);
+    Superblock newest = newest(set);
+    Map<Boolean, List<Leg>> byBehind =
+        set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
+    List<Leg> behind = byBehind.get(true);
+    List<Legs.Failure> failures =
+        behind.size() < 2 ? List.of() : repeat(before, behind, newest.events(), concludes);
+    if (failures.isEmpty()) {
+      failures = Legs.run(behind, inSync, env.io());
+    }
+    if (failures.isEmpty()) {
+      failures = Legs.run(byBehind.get(false), inSync, env.io());
+    }
+    List<Leg> others =
+        set.legs().stream().filter(leg -> !leg.isFaulty() && !leg.isInSync()).toList();
+    return failures.isEmpty()
+        ? Legs.run(others, leg -> writeOne(leg, compose(leg, set, roles)), env.io())
+        : failures;
+  }
+
+  /** Makes members record the set that the others already record. */
+  private List<Legs.Failure> repeat(
+      MemberSet told, List<Leg> behind, long events, boolean concludes) {
+    ImmutableIntArray roles = roles(told, told);
+    return Legs.run(
+        behind,
+        leg -> {
+          Leg now = told.find(leg.member()).orElse(leg);
+          Superblock next = compose(now, told, roles).toBuilder().events(events).build();
+          writeInSync(leg, next, concludes);
+        },
+        env.io());
+  }
+
+  private static void writeInSync(Leg leg, Superblock next, boolean concludes) throws IOException {
+    boolean marks = concludes && next.has(Feature.CLUSTERED); // not at a change to none
+    writeOne(leg, marks ? leaving(leg.member().superblock(), next) : next);
+  }
+
+  private static Superblock newest(MemberSet set) {
+    return set.inSync().stream()
+        .map(leg -> leg.member().superblock())
+        .max(Comparator.comparingLong(Superblock::events))
+        .orElseThrow();
+  }
+
+  private static boolean isBehind(Leg leg, Superblock newest) {
+    return leg.member().superblock().events() < newest.events();
+  }
+
+  /** What a member that is to be filled says until the others count on it: it holds nothing. */
+  private static Superblock caughtUp(Leg leg, Superblock newest) {
+    Superblock.Builder next =
+        leg.member().superblock().toBuilder()
+            .events(newest.events())
+            .devRoles(newest.settled().devRoles())
+            .without(Feature.RECOVERY_BITMAP)
+            .without(Feature.REPLACEMENT)
+            .with(Feature.RECOVERY_OFFSET)
+            .recoveryOffset(0);
+    boolean replaces = leg.state() instanceof MemberState.Recovering r && r.replacement();
+    return replaces ? next.with(Feature.REPLACEMENT).build() : next.build();
+  }
+
+  /** All nodes go by the set: members that were leaving are out. */
+  List<Legs.Failure> conclude(MemberSet set) {
+    List<Leg> pending =
+        set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
+    return Legs.run(pending, leg -> writeOne(leg, leg.member().superblock().settled()), env.io());
+  }
+
+  /** A member that fails and leaves a role vacant keeps the role for now. */
+  private static Superblock leaving(Superblock own, Superblock next) {
+    int[] roles = next.devRoles().toArray();
+    long leaving = 0;
+    for (int number = 0; number < Math.min(roles.length, Long.SIZE); number++) {
+      int role = own.roleOf(number);
+      if (roles[number] == Superblock.ROLE_FAULTY
+          && role < next.raidDisks()
+          && !next.devRoles().contains(role)) {
+        roles[number] = role;
+        leaving |= 1L << number;
+      }
+    }
+    return next.toBuilder()
+        .recoveryOffset(leaving)
+        .devRoles(ImmutableIntArray.copyOf(roles))
+        .build();
+  }
+
+  /** The same as they are, and the bad-block logs: something older may have come over them late. */
+  public List<Legs.Failure> rewrite(MemberSet set) {
+    List<Leg> logged =
+        set.receiving().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
+    List<Legs.Failure> failures =
+        new ArrayList<>(Legs.run(logged, leg -> rewriteBadBlocks(leg.member()), env.io()));
+    failures.addAll(write(set, set, false));
+    return failures;
+  }
+
+  /** In the same place: by the superblock in its memory each node knows where that is. */
+  private static void rewriteBadBlocks(Member member) throws IOException {
+    Superblock own = member.superblock();
+    writeLog(member, own, own.bblogOffset(), member.badBlocks().onDisk());
+  }
+
+  private static void writeLog(Member member, Superblock own, int place, BadBlockLog log)
+      throws IOException {
+    member
+        .device()
+        .write(
+            (own.superOffset() + place) * SectorRange.SECTOR_BYTES,
+            log.encode(own.bblogShift(), own.bblogSize()),
+            WriteOption.ONLY_DURABLE);
+  }
+
+  private static void writeOne(Leg leg, Superblock superblock) throws IOException {
+    Member member = leg.member();
+    BadBlockLog log = member.badBlocks().toStore(superblock);
+    boolean logged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
+    Superblock next = logged ? writeBadBlocks(member, superblock, log) : superblock;
+    member.sends(next);
+    store(member.device(), next);
+    member.superblock(next);
+    member.badBlocks().stored(log);
+  }
+
+  /** Writes one to its place on a disk, durably. */
+  public static void store(BlockDevice disk, Superblock superblock) throws IOException {
+    long place = superblock.superOffset() * SectorRange.SECTOR_BYTES;
+    disk.write(place, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
+  }
+
+  /** Returns the superblock that records where the log is now. */
+  private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
+      throws IOException {
+    int place =
+        BadBlockPlaces.areOn(superblock)
+            ? BadBlockPlaces.other(superblock.bblogOffset())
+            : superblock.bblogOffset();
+    // what made the sectors good must not be lost when the log no longer calls them bad
+    member.flush();
+    writeLog(member, superblock, place, log);
+    return superblock.toBuilder().bblogOffset(place).build();
+  }
+
+  private Superblock compose(Leg leg, MemberSet set, ImmutableIntArray roles) {
+    Superblock own = leg.member().superblock();
+    Superblock.Builder next =
+        own.toBuilder()
+            .featureMap(0)
+            .size(set.sizeSectors())
+            .dataSize(Math.max(own.dataSize(), usedSectors(leg.member(), set)))
+            .raidDisks(set.raidDisks())
+            .events(set.events())
+            .utime(Superblock.toRawTime(env.wallClock().instant()))
+            .keepsRedo(keepsRedo)
+            .keepsChecksums(checksums.isPresent())
+            .resyncOffset(resyncOffset)
+            .ctime(ctime(own, set))
+            .logicalBlockSize(sectorSize.logicalBlockSize())
+            .newLayout(sectorSize.extension(checksums.isPresent() || checksumsPending).encode())
+            .recoveryOffset(0)
+            .cntCorrectedRead(own.cntCorrectedRead() + leg.member().takeCorrectedReads())
+            .devRoles(roles);
+    if (kind != BitmapKind.NONE) {
+      next.with(Feature.BITMAP_OFFSET);
+    } else {
+      next.bitmapOffset(0);
+    }
+    if (kind == BitmapKind.CLUSTERED) {
+      next.with(Feature.CLUSTERED);
+    }
+    if (!leg.member().badBlocks().isEmpty()) {
+      next.with(Feature.BAD_BLOCKS);
+    }
+    if (leg.state() instanceof MemberState.Recovering recovering) {
+      next.with(Feature.RECOVERY_OFFSET)
+          .recoveryOffset(Math.min(recovering.recoveryOffset(), set.sizeSectors()));
+      if (recovering.byBitmap()) {
+        next.with(Feature.RECOVERY_BITMAP);
+      }
+      if (recovering.replacement()) {
+        next.with(Feature.REPLACEMENT);
+      }
+    }
+    return next.build();
+  }
+
+  /** With the checksums, unless the disk is a spare that has no room for them. */
+  private long usedSectors(Member member, MemberSet set) {
+    long room =
+        member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
+    return checksums
+        .map(area ->
+            area.resized(set.sizeSectors() * SectorRange.SECTOR_BYTES).end()
+                / SectorRange.SECTOR_BYTES)
+        .filter(end -> end <= room)
+        .orElse(set.sizeSectors());
+  }
+
+  /** dev_roles: by dev_number, long enough for every member that this array has had. */
+  private static ImmutableIntArray roles(MemberSet before, MemberSet set) {
+    int length = 0;
+    for (Leg leg : set.legs()) {
+      Superblock own = leg.member().superblock();
+      length = Math.max(length, Math.max(own.devRoles().length(), own.devNumber() + 1));
+    }
+    for (Leg leg : before.legs()) {
+      length = Math.max(length, leg.member().devNumber() + 1);
+    }
+    int[] roles = new int[length];
+    Arrays.fill(roles, Superblock.ROLE_SPARE);
+    keepSparesAway(before, roles);
+    for (Leg leg : set.legs()) {
+      roles[leg.member().devNumber()] =
+          switch (leg.state()) {
+            case MemberState.InSync _, MemberState.Recovering _ -> leg.role();
+            case MemberState.Spare _ -> Superblock.ROLE_SPARE;
+            case MemberState.Faulty _ -> Superblock.ROLE_FAULTY;
+          };
+    }
+    return ImmutableIntArray.copyOf(roles);
+  }
+
+  /**
+   * A removed spare is still marked as a spare, and by its superblock alone it would come back
+   * whenever its disk is at hand: its number stays that of a faulty disk. A member that was removed
+   * is known by its role, which the array went on without.
+   */
+  private static void keepSparesAway(MemberSet before, int[] roles) {
+    Superblock any = before.superblock();
+    for (int number = 0; number < roles.length; number++) {
+      if (any.roleOf(number) == Superblock.ROLE_FAULTY) {
+        roles[number] = Superblock.ROLE_FAULTY;
+      }
+    }
+    for (Leg leg : before.legs()) {
+      Superblock own = leg.member().superblock();
+      if (own.devNumber() < roles.length) {
+        roles[own.devNumber()] = own.isActive() ? Superblock.ROLE_SPARE : Superblock.ROLE_FAULTY;
+      }
+    }
+  }
+
+  /**
+   * Returns whether a superblock only announces an incoming disk to other nodes. It then lists no
+   * member, not even its own disk.
+   */
+  public static boolean isAnnouncement(Superblock superblock) {
+    return superblock.events() == 0 && superblock.devRoles().isEmpty();
+  }
+}

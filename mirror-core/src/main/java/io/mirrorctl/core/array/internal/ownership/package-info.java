@@ -1,0 +1,11 @@
+/**
+ * Ownership records on the disks, which keep nodes outside the cluster from using a clustered
+ * array.
+ *
+ * <p>{@link OwnershipClaims} writes and renews this node's record, and {@link ClaimWatch}
+ * determines whether another record is still being renewed. {@link ClaimGuard} refuses to overwrite
+ * a disk that is in use, and {@link OthersDisks} checks that all nodes use the same disks.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.core.array.internal.ownership;

@@ -1,0 +1,337 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.FailureCause;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * What the members' superblocks say when another node has changed them: the set by which all nodes
+ * go from then on. Reading changes nothing.
+ *
+ * <p>Source of the rules: the kernel's check_sb_changes; the roles of the freshest superblock
+ * count.
+ */
+final class Settlement {
+  /** More than nodes that die one after the other can make of a change before another can. */
+  private static final int ATTEMPTS = 1000;
+
+  /** What a member's head says. */
+  private record Found(Superblock superblock, BadBlockLog badBlocks) {}
+
+  private final MemberSet before;
+  private final ProposedChange proposed;
+  private final Map<Member, Found> found;
+  private final Superblock freshest;
+
+  /** Members that may have lost what this node wrote, as they were before. */
+  private final List<Legs.Failure> restarted;
+
+  private Settlement(
+      MemberSet before,
+      ProposedChange proposed,
+      Map<Member, Found> found,
+      Superblock freshest,
+      List<Legs.Failure> restarted) {
+    this.before = before;
+    this.proposed = proposed;
+    this.found = found;
+    this.freshest = freshest;
+    this.restarted = restarted;
+  }
+
+  /**
+   * Reads the superblocks of all members at hand, also of those that are faulty, and of incoming
+   * disks. If a member only needs its loss of unflushed writes acknowledged, acknowledges it:
+   * {@link #losses} are the caller's to deal with.
+   *
+   * @param decided events of a change that a living node makes: a member that superblocks with
+   *     these events mark as leaving is not read any more, as its disk may hang
+   */
+  static Settlement read(MemberSet set, ProposedChange proposed, OptionalLong decided)
+      throws ArrayException {
+    Map<Member, Found> found = new LinkedHashMap<>();
+    List<String> unread = new ArrayList<>();
+    List<Legs.Failure> restarted = new ArrayList<>();
+    List<Leg> givenUp =
+        set.legs().stream().filter(leg -> leg.member().device().isGivenUp()).toList();
+    for (Leg leg : set.legs()) {
+      if (!givenUp.contains(leg)) {
+        read(leg, found, unread).ifPresent(restarted::add);
+      }
+    }
+    Optional<Superblock> told =
+        freshest(found)
+            .map(one -> one.events() >= decided.orElse(Long.MAX_VALUE) ? one.settled() : one);
+    for (Leg leg : givenUp) {
+      if (told.map(others -> isActive(others, leg)).orElse(true)) {
+        readAgain(leg, found, unread).ifPresent(restarted::add);
+      }
+    }
+    Optional<Superblock> freshest = freshest(found).map(Superblock::settled);
+    if (freshest.isEmpty()) {
+      throw ArrayException.failed(
+          "no member has a superblock that can be read: " + String.join("; ", unread));
+    }
+    for (Member member : proposed.incoming()) {
+      var _ = read(new Leg(member, -1, new MemberState.Spare()), found, unread);
+    }
+    return new Settlement(set, proposed, found, freshest.get(), restarted);
+  }
+
+  private static Optional<Superblock> freshest(Map<Member, Found> found) {
+    return Superblock.freshest(found.values().stream().map(Found::superblock));
+  }
+
+  private static boolean isActive(Superblock told, Leg leg) {
+    return told.roleOf(leg.member().devNumber()) < told.raidDisks();
+  }
+
+  /** For a member that this node gave up, on which the others count all the same. */
+  private static Optional<Legs.Failure> readAgain(
+      Leg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<Legs.Failure> out = Legs.attempt(leg, one -> one.member().device().takeBack());
+    if (out.isPresent()) {
+      unread.add(out.get().cause().getMessage());
+      return Optional.empty();
+    }
+    return read(leg, found, unread);
+  }
+
+  /** Returns the loss of unflushed writes, if the member's device had one to report. */
+  private static Optional<Legs.Failure> read(
+      Leg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<Legs.Failure> failure = Legs.attempt(leg, one -> read(one.member(), found));
+    Optional<Legs.Failure> loss = failure.filter(Legs.Failure::isLossOnly);
+    if (loss.isPresent()) {
+      leg.member().device().acknowledgeLoss();
+      failure = Legs.attempt(leg, one -> read(one.member(), found));
+    }
+    failure.ifPresent(unreadable -> unread.add(unreadable.cause().getMessage()));
+    return loss;
+  }
+
+  private static void read(Member member, Map<Member, Found> found) throws IOException {
+    Candidate candidate = Candidate.read(member.device());
+    if (candidate.superblock().deviceUuid().equals(member.uuid())) {
+      found.put(member, new Found(candidate.superblock(), candidate.badBlocks()));
+    }
+  }
+
+  /**
+   * Members in use that may have lost what this node wrote, and are not filled again for it by this
+   * change.
+   */
+  List<Legs.Failure> losses(MemberSet next) {
+    List<Legs.Failure> losses = new ArrayList<>();
+    for (Legs.Failure loss : restarted) {
+      Leg was = loss.leg();
+      next.find(was.member())
+          .filter(leg -> was.receives() && leg.receives())
+          .filter(leg -> !(was.isInSync() && leg.isRecovering()))
+          .ifPresent(leg -> losses.add(new Legs.Failure(leg, loss.cause())));
+    }
+    return losses;
+  }
+
+  /** What the member's superblock says; null if it cannot be read. */
+  private Superblock own(Member member) {
+    Found read = found.get(member);
+    return read == null ? null : read.superblock();
+  }
+
+  /** What the freshest superblock shows. */
+  long events() {
+    return freshest.events();
+  }
+
+  /** Returns whether the freshest superblock says that checksums are maintained. */
+  boolean keepsChecksums() {
+    return freshest.keepsChecksums();
+  }
+
+  /** resync_offset of the freshest superblock, in sectors. */
+  long resyncOffset() {
+    return freshest.resyncOffset();
+  }
+
+  /** The set that the superblocks record, after a completed change. */
+  MemberSet set() throws ArrayException {
+    return set(false, events());
+  }
+
+  /**
+   * The set by which all nodes go when none can say how far a change came: a member that was to be
+   * taken back and did not hear of it stays faulty, and so becomes one that cannot be read. Such a
+   * member may hold what the change wrote nowhere else, so the events leave room for that.
+   */
+  MemberSet undecided() throws ArrayException {
+    if (events() < before.events()) {
+      throw ArrayException.failed(
+          "this node has event count %d, but the readable superblocks have only event count %d"
+              .formatted(before.events(), events()));
+    }
+    boolean allRead =
+        before.legs().stream().allMatch(leg -> leg.isFaulty() || found.containsKey(leg.member()));
+    return set(true, allRead ? events() : events() + ATTEMPTS);
+  }
+
+  private MemberSet set(boolean undecided, long events) throws ArrayException {
+    checkAllAttached();
+    List<Leg> legs = new ArrayList<>();
+    List<Leg> come = new ArrayList<>();
+    for (Member member : proposed.incoming()) {
+      arrived(member, undecided).ifPresent(come::add);
+    }
+    for (Leg leg : before.legs()) {
+      if (!isGone(leg) && !isSuperseded(leg, come)) {
+        legs.add(settled(leg, undecided));
+      }
+    }
+    legs.addAll(come);
+    ImmutableList<Leg> all = ImmutableList.copyOf(legs);
+    if (all.stream().noneMatch(Leg::isInSync)) {
+      throw ArrayException.failed("this node cannot reach any in-sync member");
+    }
+    return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
+  }
+
+  /** What becomes of an incoming disk; nothing if its superblock does not record its arrival. */
+  private Optional<Leg> arrived(Member member, boolean undecided) throws ArrayException {
+    int role = freshest.roleOf(member.devNumber());
+    Superblock own = own(member);
+    boolean told =
+        own != null && own.events() == freshest.events() && own.devNumber() == member.devNumber();
+    if (role >= freshest.raidDisks()) {
+      return told && role == Superblock.ROLE_SPARE
+          ? Optional.of(new Leg(member, -1, new MemberState.Spare()))
+          : Optional.empty();
+    }
+    if (told) {
+      return Optional.of(new Leg(member, role, AssemblyPlan.activeState(own)));
+    }
+    if (!undecided) {
+      throw ArrayException.failed(
+          member
+              + " was added by other nodes, but the superblock that they wrote cannot be read here");
+    }
+    return Optional.empty(); // the role is vacant again; its disk keeps what it recorded
+  }
+
+  /**
+   * A member that stays has a role, is called faulty if it had one, or has received the new events.
+   */
+  private boolean isGone(Leg leg) {
+    int number = leg.member().devNumber();
+    int role = freshest.roleOf(number);
+    Superblock own = own(leg.member());
+    boolean wasSpare = !leg.member().superblock().isActive();
+    return proposed.isLeaving(number)
+        && (role == Superblock.ROLE_SPARE || (role == Superblock.ROLE_FAULTY && wasSpare))
+        && (own == null ? leg.isFaulty() : own.events() < freshest.events());
+  }
+
+  /** Its number is another disk's now, or its disk is another member. */
+  private static boolean isSuperseded(Leg leg, List<Leg> come) {
+    Member old = leg.member();
+    return !leg.receives()
+        && come.stream()
+            .map(Leg::member)
+            .anyMatch(
+                other -> other.devNumber() == old.devNumber() || other.disk().equals(old.disk()));
+  }
+
+  /**
+   * The superblocks as they were read, and the bad-block logs, into the members; members that came
+   * in too late keep theirs.
+   */
+  void takeOver() {
+    found.forEach((member, read) -> {
+      Superblock own = read.superblock();
+      if (before.find(member).isPresent() || own.events() == freshest.events()) {
+        member.superblock(own);
+        member.badBlocks().follow(read.badBlocks());
+      }
+    });
+  }
+
+  private void checkAllAttached() throws ArrayException {
+    for (int number = 0; number < freshest.devRoles().length(); number++) {
+      int role = freshest.roleOf(number);
+      int wanted = number;
+      if (role < freshest.raidDisks()
+          && before.withNumber(number).isEmpty()
+          && proposed.incoming().stream().noneMatch(member -> member.devNumber() == wanted)) {
+        throw ArrayException.failed(
+            "member %d (role %d) is in use on other nodes and not attached here"
+                .formatted(number, role));
+      }
+    }
+  }
+
+  private Leg settled(Leg leg, boolean undecided) throws ArrayException {
+    int role = freshest.roleOf(leg.member().devNumber());
+    if (role < freshest.raidDisks()) {
+      return new Leg(leg.member(), role, leg.state()).with(active(leg, role, undecided));
+    }
+    Superblock own = own(leg.member());
+    boolean told = own != null && own.events() == freshest.events();
+    if (leg.isFaulty() && !(told && role == Superblock.ROLE_SPARE)) {
+      return leg;
+    }
+    if (role != Superblock.ROLE_SPARE && isReplaced(leg)) {
+      return leg.with(MemberState.Faulty.REPLACED);
+    }
+    return leg.with(
+        role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
+  }
+
+  /** Returns whether the member's replacement has become in sync with this change. */
+  private boolean isReplaced(Leg leg) {
+    return before.legs().stream()
+        .filter(other ->
+            other.member() != leg.member() && other.role() == leg.role() && other.isRecovering())
+        .map(other -> own(other.member()))
+        .anyMatch(own ->
+            own != null
+                && own.isActive()
+                && AssemblyPlan.activeState(own) instanceof MemberState.InSync);
+  }
+
+  private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {
+    Superblock own = own(leg.member());
+    // lags by one: the node that made the change died before it reached this member
+    if (own != null && own.events() + 1 >= freshest.events()) {
+      return own.isActive()
+          ? AssemblyPlan.activeState(own)
+          : AssemblyPlan.activated(role, freshest); // a spare that has not heard of its role
+    }
+    if (!undecided) {
+      throw ArrayException.failed(
+          leg.member() + " is in use on other nodes and cannot be read here");
+    }
+    if (own == null && leg.receives()) {
+      leg.member().failed(FailureCause.UNREACHABLE);
+    }
+    return new MemberState.Faulty(
+        own == null
+            ? "could not be read after a node died in the middle of a change"
+            : "the node that took it back died before it was told; re-add it");
+  }
+}

@@ -1,0 +1,514 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayUse;
+import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.RemovedDisks;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskFailure;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Does what other nodes' messages ask of an array. */
+public final class SharedControl implements ArrayControl {
+  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SuspendList suspended;
+  private final SyncGate syncGate;
+  private final ArrayHalt halt;
+  private final MemberWrites writes;
+  private final Superblocks superblocks;
+  private final DiskWatch watch;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final SlotStorage storage;
+  private final WriteIntentBitmap bitmap;
+  private final ProposedChange proposed;
+  private final RemovedDisks removed;
+  private final ArrayChecksums checksums;
+  private final ArrayUse use;
+  private final RedoTakeover redo;
+
+  /** Whether {@link #hold} counts. */
+  private final AtomicBoolean held = new AtomicBoolean();
+
+  /** Members that have failed here, as the node knows that has this one's I/O held. */
+  private final Set<Integer> told = ConcurrentHashMap.newKeySet();
+
+  public SharedControl(
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      SuspendList suspended,
+      SyncGate syncGate,
+      ArrayHalt halt,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      DiskWatch watch,
+      ExpectedDisks expected,
+      ProposedChange proposed,
+      ClusterPort cluster,
+      Env env,
+      RemovedDisks removed,
+      ArrayChecksums checksums,
+      RedoTakeover redo,
+      ArrayUse use) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.syncGate = syncGate;
+    this.halt = halt;
+    this.writes = writes;
+    this.superblocks = superblocks;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.members = members;
+    this.gate = gate;
+    this.storage = storage;
+    this.bitmap = bitmap;
+    this.proposed = proposed;
+    this.removed = removed;
+    this.checksums = checksums;
+    this.redo = redo;
+    this.use = use;
+  }
+
+  @Override
+  public boolean reach(int number, UUID device) throws IOException {
+    Optional<Leg> leg = members.current().find(device);
+    if (leg.isEmpty()) {
+      proposed.incoming().forEach(member -> member.resumeOffset(0)); // It may be out of date.
+      return proposed.has(number, device);
+    }
+    Member member = leg.get().member();
+    if (leg.get().isFaulty() && Superblocks.isAnnouncement(member.superblock())) {
+      member.superblock(member.superblock().toBuilder().devNumber(number).build());
+    }
+    if (member.devNumber() != number) {
+      throw ArrayException.failed(
+          "%s is member %d here, not %d".formatted(member, member.devNumber(), number));
+    }
+    member.device().takeBack();
+    if (leg.get().isFaulty()) {
+      member.device().acknowledgeLoss();
+    }
+    resumeFrom(member, read(member));
+    return true;
+  }
+
+  /**
+   * The node that re-adds a disk resets its checkpoint first unless the rebuild can resume there.
+   * Not every earlier release does so.
+   */
+  private void resumeFrom(Member member, Superblock own) {
+    member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
+  }
+
+  @Override
+  public void attach(int number, UUID device, BlockDevice disk) throws IOException {
+    removed.check(disk, device);
+    BlockDevice guarded = watch.guard(disk);
+    expected.add(guarded, device);
+    proposed.attach(number, device, guarded, members.current(), unit.bytes());
+    proposed.incoming().stream()
+        .filter(member -> member.uuid().equals(device))
+        .forEach(member -> resumeFrom(member, member.superblock()));
+  }
+
+  @Override
+  public Optional<String> stillOut() {
+    return removed.stillOut(members.current()).map(Member::disk);
+  }
+
+  @Override
+  public boolean mayChange(UUID device) {
+    MemberSet set = members.current();
+    return set.find(device)
+        .map(leg -> leg.member().device().stillOut().isPresent())
+        .orElseGet(() -> removed.stillOut(set).isPresent());
+  }
+
+  @Override
+  public void letGo(int number) throws IOException {
+    Optional<Leg> leg = members.current().withNumber(number);
+    if (leg.filter(Leg::receives).isPresent()) {
+      throw ArrayException.failed(leg.get().member() + " is in use here");
+    }
+    proposed.leave(number);
+  }
+
+  @Override
+  public OptionalInt resize(BitmapGeometry next) throws IOException {
+    BitmapGeometry now = bitmap.geometry();
+    if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
+      throw ArrayException.failed(
+          "the bitmap has chunks of %d bytes here".formatted(now.chunkBytes()));
+    }
+    MemberSet set = members.current();
+    for (Leg leg : set.legs()) {
+      if (!leg.isFaulty() && leg.member().measure() < next.syncSizeSectors()) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    if (next.syncSizeSectors() < set.sizeSectors()) {
+      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+    }
+    return OptionalInt.empty();
+  }
+
+  @Override
+  public void withdraw() {
+    proposed.withdrawn();
+  }
+
+  @CanIgnoreReturnValue
+  private static Superblock read(Member member) throws IOException {
+    Superblock own = Candidate.read(member.device()).superblock();
+    if (!own.deviceUuid().equals(member.uuid())) {
+      throw ArrayException.failed(member + " is another disk here");
+    }
+    return own;
+  }
+
+  @Override
+  public void probe(int number) throws IOException {
+    MemberSet set = members.current();
+    Leg leg =
+        set.withNumber(number)
+            .orElseThrow(
+                () -> ArrayException.failed("member %d is not attached here".formatted(number)));
+    if (!leg.receives()) {
+      throw ArrayException.failed(leg.member() + " has failed");
+    }
+    Member member = leg.member();
+    if (!member.device().isConnected()) {
+      throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
+    }
+    gate.checkOpen(); // else somebody else may have written there since
+    try {
+      member.exclusively(() -> {
+        read(member);
+        storage.writeFirstPage(member, bitmap);
+      });
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.VOLATILE_LOSS) { // that says nothing against the way to it
+        throw e;
+      }
+    }
+  }
+
+  @Override
+  public boolean isBack(int number) {
+    return members.isBack(number);
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions(int number) {
+    return device(number).flatMap(MemberDevice::sessions);
+  }
+
+  @Override
+  public boolean isSilent(int number) {
+    return device(number).filter(MemberDevice::isSilent).isPresent();
+  }
+
+  private Optional<MemberDevice> device(int number) {
+    return members.current().receiving().stream()
+        .map(Leg::member)
+        .filter(member -> member.devNumber() == number)
+        .map(Member::device)
+        .findFirst();
+  }
+
+  @Override
+  public Set<Integer> receiving() {
+    Set<Integer> failed = members.confirmedNumbers();
+    return members.current().receiving().stream()
+        .map(leg -> leg.member().devNumber())
+        .filter(number -> !failed.contains(number))
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void rest() {
+    gate.hold();
+  }
+
+  @Override
+  public boolean canDoWithout(Set<Integer> numbers) {
+    return members.readable().stream().anyMatch(leg -> !numbers.contains(leg.member().devNumber()));
+  }
+
+  @Override
+  public Set<Integer> withLeftWrites() {
+    return members.current().receiving().stream()
+        .map(Leg::member)
+        .filter(member -> member.device().isGivenUp() && member.device().stillOut().isPresent())
+        .map(Member::devNumber)
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void flush() {
+    boolean _ =
+        members.current().inSync().stream()
+            .filter(leg -> leg.member().device().isAnswering())
+            .anyMatch(leg -> Legs.attempt(leg, one -> one.member().device().flush()).isEmpty());
+  }
+
+  @Override
+  public Held hold(Set<Integer> failing, boolean again) {
+    if (!again) {
+      told.clear();
+    }
+    members.condemnNumbers(failing);
+    if (held.compareAndSet(false, true)) {
+      gate.hold();
+    } else {
+      gate.awaitDrained();
+    }
+    Set<Integer> kept = new HashSet<>(told);
+    kept.removeAll(failing);
+    for (Leg leg : members.current().legs()) {
+      if (kept.contains(leg.member().devNumber())) {
+        awaitAnswers(leg.member());
+      }
+    }
+    Set<Integer> further = new HashSet<>(members.confirmedNumbers());
+    further.removeAll(failing);
+    told.addAll(further);
+    recordCauses(further);
+    return new Held(further, members.hasMissed());
+  }
+
+  /** Another node is about to fail these members, and only this node knows why. */
+  private void recordCauses(Set<Integer> numbers) {
+    MemberSet set = members.current();
+    for (Leg leg : set.receiving()) {
+      Member member = leg.member();
+      if (numbers.contains(member.devNumber())) {
+        members
+            .failures()
+            .report(
+                member.id(),
+                new DiskFailure(member.failureCause(), set.events(), set.events() + 1));
+        members.failures().flush();
+      }
+    }
+  }
+
+  /** This node had given the member up, and it stays: nothing is in flight there then. */
+  private void awaitAnswers(Member member) {
+    try {
+      while (member.device().owesAnswers() && !gate.isClosed()) {
+        env.sleep(LOOK_AGAIN);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt(); // the node halts
+    }
+  }
+
+  @Override
+  public void settle(long events) throws IOException {
+    Settlement settlement = readAll(OptionalLong.of(events));
+    if (settlement.events() < events) {
+      throw ArrayException.failed(
+          "another node wrote superblocks with events %d, here they show %d: these are not the same disks"
+              .formatted(events, settlement.events()));
+    }
+    goBy(settlement, settlement.set());
+    cluster.recordPeerChange(members.current().inSyncMembers());
+  }
+
+  private Settlement readAll(OptionalLong decided) throws IOException {
+    return members.commits().reading(() -> Settlement.read(members.current(), proposed, decided));
+  }
+
+  /** Every node has its slot on a member that begins to receive before I/O goes to it. */
+  private void goBy(Settlement settlement, MemberSet next) throws IOException {
+    MemberSet before = members.current();
+    settlement.takeOver();
+    checksums.follow(settlement.keepsChecksums(), next);
+    if (next.sizeSectors() != before.sizeSectors()) {
+      resizeSlot(next);
+    }
+    for (Leg leg : next.receivingFirst(before)) {
+      storage.introduce(leg.member(), bitmap, Optional.empty());
+    }
+    for (Leg leg : members.commits().adopt(next)) {
+      introduceAgain(leg);
+    }
+    settlement.losses(next).forEach(writes::lose);
+    before.legs().stream()
+        .map(Leg::member)
+        .filter(member -> next.find(member).isEmpty())
+        .forEach(member -> removed.letGoLater(member, env.io()));
+  }
+
+  /** It may lack bits that were set while nothing was sent to it. */
+  private void introduceAgain(Leg leg) throws IOException {
+    Optional<Legs.Failure> failure =
+        Legs.attempt(
+            leg,
+            one -> {
+              one.member().device().takeBack();
+              one.member()
+                  .exclusively(() -> storage.introduce(one.member(), bitmap, Optional.empty()));
+            });
+    if (failure.isPresent() && !members.condemn(failure.get())) {
+      throw failure.get().cause();
+    }
+  }
+
+  /**
+   * A member that does not take it is failed: its copy still records the old size, and nothing
+   * false.
+   */
+  private void resizeSlot(MemberSet next) throws IOException {
+    var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
+    storage.geometry(geometry);
+    bitmap.follow(geometry);
+    for (Leg leg : next.receiving()) {
+      Legs.attempt(
+              leg,
+              one -> {
+                long _ = one.member().measure(); // its device knows of its new size from here on
+                storage.introduce(one.member(), bitmap, Optional.empty());
+              })
+          .ifPresent(members::condemn);
+    }
+  }
+
+  @Override
+  public void resume() {
+    if (held.compareAndSet(true, false)) {
+      told.clear();
+      members.resume();
+    }
+    members.settleLeftOver();
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException {
+    Settlement settlement = readAll(OptionalLong.empty());
+    MemberSet next = settlement.undecided();
+    if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
+      return Optional.empty();
+    }
+    superblocks.resyncOffset(settlement.resyncOffset());
+    goBy(settlement, next);
+    members.condemnNumbers(failing);
+    return Optional.of(members.commits().rewrite());
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> conclude() throws IOException {
+    return members.commits().conclude();
+  }
+
+  @Override
+  public void suspend(int slot, List<SectorRange> windows) {
+    suspended.suspend(slot, windows);
+    if (windows.isEmpty()) {
+      syncGate.wake();
+      members.settleLeftOver(); // the node that refused a spare may be gone
+    }
+  }
+
+  @Override
+  public void adopt(int slot) throws IOException {
+    try {
+      checksums.adopt(slot);
+      storage.load(slot, bitmap);
+      storage.keepEventsCleared(bitmap);
+      bitmap.rewriteAll();
+      storage.clear(slot, bitmap.header());
+      use.adopted(slot);
+    } finally {
+      syncGate.wake(); // also if another node has to end this
+    }
+  }
+
+  @Override
+  public void finishWrite(int slot, Set<Integer> gone) throws IOException {
+    redo.finish(slot, gone);
+  }
+
+  @Override
+  public void expect() {
+    use.expecting();
+  }
+
+  @Override
+  public void rewrite(int writer) throws IOException {
+    bitmap.rewriteAll();
+    if (writer != storage.slot()) {
+      return;
+    }
+    superblocks.rewrite(members.current()).forEach(members::condemn);
+  }
+
+  @Override
+  public void halt(String reason) {
+    halt.run(reason);
+  }
+
+  @Override
+  public ChecksumControl checksums() {
+    return checksums;
+  }
+}

@@ -1,0 +1,9 @@
+/**
+ * Executes the requests that other nodes send to a shared array.
+ *
+ * <p>{@link SharedControl} implements {@code ArrayControl}. After another node has changed the
+ * members, it reads the outcome from the superblocks as a {@link Settlement}.
+ *
+ * <p>Not API: may change in any release.
+ */
+package io.mirrorctl.core.array.internal.peer;

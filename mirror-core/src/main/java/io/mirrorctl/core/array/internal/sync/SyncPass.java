@@ -1,0 +1,425 @@
+package io.mirrorctl.core.array.internal.sync;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.SyncWork;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.ReadSelection;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BitmapGeometry;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * Copies from the start of the array to its end what has to be copied between members.
+ *
+ * <p>Threading: one thread.
+ */
+public final class SyncPass {
+  private final MemberWrites writes;
+  private final ClusterPort cluster;
+  private final SyncGate syncGate;
+  private final MemberChanges members;
+  private final RangeCopy copy;
+  private final ArrayChecksums checksums;
+  private final WriteIntentBitmap bitmap;
+  private final long unitSectors;
+  private final MemberSet set;
+  private final long losses;
+  private final long deaths;
+  private final List<Leg> filling;
+  private final long fillFrom;
+  private final long sizeSectors;
+  private final BitmapGeometry geometry;
+  private long openChunk = -1;
+  private boolean openNeeded;
+
+  /** Whether the open chunk is also copied between the in-sync members. */
+  private boolean openEqualized;
+
+  /** Whether the checksums of the open chunk become invalid when it has been copied. */
+  private boolean openUntracked;
+
+  /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
+  private long reconciledUpTo;
+
+  /** The next page of checksums that members being filled get; -1 if they have all. */
+  private int checksumPage;
+
+  /**
+   * @param losses of members, as counted before the set was looked at
+   * @param deaths of nodes, as counted before the set was looked at
+   */
+  public SyncPass(
+      LargestSector unit,
+      MemberChanges members,
+      SyncGate syncGate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      RangeCopy copy,
+      ArrayChecksums checksums,
+      MemberSet set,
+      long losses,
+      long deaths) {
+    this.writes = writes;
+    this.cluster = cluster;
+    this.syncGate = syncGate;
+    this.members = members;
+    this.copy = copy;
+    this.checksums = checksums;
+    this.bitmap = bitmap;
+    this.unitSectors = unit.sectors();
+    this.set = set;
+    this.losses = losses;
+    this.deaths = deaths;
+    this.filling = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
+    this.fillFrom =
+        filling.stream()
+            .mapToLong(
+                leg -> Math.max(recoveryOf(leg).recoveryOffset(), leg.member().resumeOffset()))
+            .min()
+            .orElse(Long.MAX_VALUE);
+    this.sizeSectors = set.sizeSectors();
+    this.geometry = new BitmapGeometry(sizeSectors, bitmap.geometry().chunkBytes());
+  }
+
+  public SyncWork.Action action() {
+    return set.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
+  }
+
+  /** Sectors that are to be copied from here on, as far as is known now. */
+  public long remainingSectors(long from) {
+    long chunkSectors = geometry.chunkSectors();
+    long fill = Math.max(0, sizeSectors - Math.max(from, fillFrom));
+    return Math.min(sizeSectors, Math.max(fill, bitmap.neededChunks() * chunkSectors));
+  }
+
+  /**
+   * The next range at or after {@code from} that has to be copied: inside one read unit and one
+   * chunk, widened to whole sectors of the members. Closes the chunks that it has passed.
+   */
+  public Optional<SectorRange> next(long from) {
+    long at = from;
+    if (openChunk >= 0 && at >= geometry.chunkRange(openChunk).end()) {
+      closeChunk(true);
+    }
+    if (at >= sizeSectors) {
+      return Optional.empty();
+    }
+    long chunk = at / geometry.chunkSectors();
+    if (chunk != openChunk) {
+      openNeeded = bitmap.startSync(chunk);
+      openChunk = chunk;
+      openEqualized = openNeeded && (checksums.kept().isEmpty() || bitmap.mayDiffer(chunk));
+      openUntracked = openNeeded && bitmap.hasUntrackedWrites(geometry.chunkRange(chunk));
+    }
+    if (!openNeeded) {
+      at = firstWanted(chunk, at);
+      if (at < 0) {
+        closeChunk(true);
+        return Optional.empty();
+      }
+      if (at / geometry.chunkSectors() != chunk) {
+        closeChunk(true);
+        return next(at);
+      }
+    }
+    return Optional.of(widened(at, endOfRange(at)));
+  }
+
+  private long endOfRange(long at) {
+    long readUnit = ReadSelection.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    long chunkEnd = geometry.chunkRange(at / geometry.chunkSectors()).end();
+    return Math.min((at / readUnit + 1) * readUnit, chunkEnd);
+  }
+
+  private SectorRange widened(long start, long end) {
+    return new SectorRange(
+        start / unitSectors * unitSectors, Math.ceilDiv(end, unitSectors) * unitSectors);
+  }
+
+  /**
+   * The first sectors at or after {@code from} that have to be copied, as far as is known now,
+   * adjoining: so many, up to the end of the range that {@link #next} would give there, or fewer.
+   */
+  public Optional<SectorRange> ahead(long from, long sectors) {
+    long start = firstAhead(from);
+    if (start >= sizeSectors) {
+      return Optional.empty();
+    }
+    long end = start;
+    while (end < sizeSectors && end - start < sectors && isToCopy(end)) {
+      end = endOfRange(end);
+    }
+    return Optional.of(widened(start, end));
+  }
+
+  private long firstAhead(long from) {
+    if (from >= sizeSectors || isToCopy(from)) {
+      return from;
+    }
+    long first = firstWanted(from / geometry.chunkSectors(), from);
+    return first < 0 ? sizeSectors : first;
+  }
+
+  private boolean isToCopy(long sector) {
+    long chunk = sector / geometry.chunkSectors();
+    return sector >= fillFrom
+        || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
+  }
+
+  /** Whether this range is the last of its chunk: what follows belongs to another batch. */
+  public boolean endsChunk(SectorRange range) {
+    return range.end() >= geometry.chunkRange(openChunk).end();
+  }
+
+  /** First sector from here that is to be copied if the open chunk is clean; -1 if none. */
+  private long firstWanted(long chunk, long at) {
+    OptionalLong needed = bitmap.nextNeeded(chunk + 1);
+    long byBitmap =
+        needed.isEmpty() || needed.getAsLong() >= geometry.chunks()
+            ? Long.MAX_VALUE
+            : geometry.chunkRange(needed.getAsLong()).start();
+    long byOffset = fillFrom == Long.MAX_VALUE ? Long.MAX_VALUE : Math.max(at, fillFrom);
+    long first = Math.min(byBitmap, byOffset);
+    return first >= sizeSectors ? -1 : first;
+  }
+
+  /**
+   * Copies one range that {@link #next} gave.
+   *
+   * @return false if the set of members is another one now and the pass has to begin again
+   */
+  public boolean copy(SectorRange range) throws IOException {
+    boolean dirty = openNeeded;
+    boolean equalizes = openEqualized;
+    if (openUntracked && endsChunk(range)) {
+      reconcileRestOfPages();
+    }
+    boolean done =
+        copy.copy(
+            range,
+            leg ->
+                equalizes
+                    || (dirty && !leg.isInSync())
+                    || (leg.state() instanceof MemberState.Recovering r
+                        && !r.byBitmap()
+                        && r.recoveryOffset() < range.end()),
+            this::isCurrent);
+    return done && isCurrent();
+  }
+
+  /**
+   * Checksums are discarded in whole pages, which extend beyond the open chunk. This uses them
+   * there one last time. A shared array has no window for those sectors, and only reports
+   * differences later.
+   */
+  private void reconcileRestOfPages() throws IOException {
+    KeptChecksums kept = checksums.kept().orElse(null);
+    if (kept == null || cluster.isShared()) {
+      return;
+    }
+    SectorRange chunk = geometry.chunkRange(openChunk);
+    for (int page = kept.area().firstPage(chunk); page < kept.area().endPage(chunk); page++) {
+      SectorRange sectors = kept.area().rangeOf(page);
+      if (sectors.end() > reconciledUpTo) {
+        for (SectorRange rest : BadBlockLog.of(sectors).without(chunk).ranges()) {
+          copy.reconcile(kept, rest);
+        }
+        reconciledUpTo = sectors.end();
+      }
+    }
+  }
+
+  /** Whether the members are still those with which the pass began. */
+  public boolean isCurrent() {
+    return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
+  }
+
+  /** A member that lost what was written to it is another one, though its state has its name. */
+  private boolean sameLegs(MemberSet now) {
+    if (now.legs().size() != set.legs().size()
+        || now.sizeSectors() != sizeSectors
+        || members.losses() != losses) {
+      return false;
+    }
+    return now.legs().stream()
+        .allMatch(leg ->
+            set.find(leg.member())
+                .filter(was -> was.state().getClass() == leg.state().getClass())
+                .isPresent());
+  }
+
+  /** Whether nothing is left from this sector on: what follows is {@link #finish}. */
+  public boolean isAtEnd(long position) {
+    return position >= sizeSectors;
+  }
+
+  /**
+   * Makes known on disk that everything below this sector is copied, which must not be all: a
+   * member that says so is in sync after a crash.
+   */
+  public void checkpoint(long position) throws IOException {
+    Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
+    if (filling.isEmpty()) {
+      return;
+    }
+    writes.flushReceivers();
+    members.change(now -> sameLegs(now) ? withOffsets(now, position) : now);
+  }
+
+  private MemberSet withOffsets(MemberSet now, long position) {
+    MemberSet next = now;
+    for (Leg leg : filling) {
+      if (now.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
+          && r.recoveryOffset() < position) {
+        next =
+            next.with(
+                leg.member(),
+                l -> l.with(new MemberState.Recovering(position, false, r.replacement())));
+      }
+    }
+    return next;
+  }
+
+  /**
+   * Gives the members that are filled the next part of the checksums, after their data.
+   *
+   * @return whether a part is left: {@link #finish} has to wait
+   */
+  public boolean copyChecksums() throws IOException {
+    if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
+      return false;
+    }
+    checksumPage = checksums.copyFrom(checksumPage);
+    return checksumPage >= 0;
+  }
+
+  /**
+   * The pass came to the end: what was copied is flushed, and members that were filled are in sync
+   * from now on.
+   *
+   * @return false if another pass is needed, because chunks became dirty or the members changed
+   */
+  public boolean finish() throws IOException {
+    closeChunk(true);
+    try {
+      return activateIfDone();
+    } finally {
+      syncGate.release();
+    }
+  }
+
+  private boolean activateIfDone() throws IOException {
+    writes.flushReceivers();
+    List<Member> filled = set.recovering().stream().map(Leg::member).toList();
+    if (filled.isEmpty()) {
+      return bitmap.neededChunks() == 0;
+    }
+    checksums.damage().replicate();
+    boolean[] activated = {false};
+    members.change(now -> {
+      activated[0] =
+          sameLegs(now)
+              && bitmap.neededChunks() == 0
+              && cluster.deaths() == deaths; // else bits came up that were not copied
+      return activated[0] ? activate(now, filled) : now;
+    });
+    return activated[0];
+  }
+
+  /** The pass ends before its time; the open chunk stays needed. */
+  public void abort() {
+    closeChunk(false);
+    syncGate.release();
+  }
+
+  /**
+   * Leaves the rest of the open chunk out, which stays needed.
+   *
+   * @return the first sector after the chunk
+   */
+  public long skipChunk() {
+    long end = geometry.chunkRange(openChunk).end();
+    closeChunk(false);
+    return end;
+  }
+
+  /**
+   * A source could not be read and nothing else holds its data: the members being filled cannot
+   * become members.
+   */
+  public void giveUpFilling(IOException cause) throws IOException {
+    closeChunk(false);
+    members.change(now -> {
+      var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
+      MemberSet next = now;
+      for (Leg leg : now.recovering()) {
+        next = next.with(leg.member(), l -> l.with(stopped));
+      }
+      return next;
+    });
+  }
+
+  private void closeChunk(boolean copied) {
+    if (openChunk >= 0) {
+      if (copied && openUntracked) {
+        discardChecksums(openChunk);
+      }
+      bitmap.endSync(openChunk, copied);
+      openChunk = -1;
+    }
+  }
+
+  private void discardChecksums(long chunk) {
+    checksums.forget(geometry.chunkRange(chunk));
+    checksums
+        .kept()
+        .ifPresent(
+            kept -> checksums.reconciler().setBlank(kept, geometry.chunkRange(chunk), false));
+  }
+
+  private static MemberSet activate(MemberSet now, List<Member> filled) {
+    List<Leg> legs = new ArrayList<>();
+    for (Leg leg : now.legs()) {
+      boolean done = leg.isRecovering() && filled.contains(leg.member());
+      legs.add(
+          isReplaced(leg, now, filled)
+              ? leg.with(new MemberState.Faulty("replaced"))
+              : done ? leg.with(new MemberState.InSync()) : leg);
+    }
+    return now.withLegs(ImmutableList.copyOf(legs));
+  }
+
+  /** In whatever state: the old member may have lost writes meanwhile and be filled itself. */
+  private static boolean isReplaced(Leg leg, MemberSet now, List<Member> filled) {
+    return leg.receives()
+        && now.legs().stream()
+            .anyMatch(other ->
+                other.member() != leg.member()
+                    && other.role() == leg.role()
+                    && filled.contains(other.member())
+                    && other.state() instanceof MemberState.Recovering r
+                    && r.replacement());
+  }
+
+  private static MemberState.Recovering recoveryOf(Leg leg) {
+    return (MemberState.Recovering) leg.state();
+  }
+}

@@ -1,0 +1,104 @@
+package io.mirrorctl.architecture;
+
+import static com.tngtech.archunit.base.DescribedPredicate.describe;
+import static com.tngtech.archunit.lang.conditions.ArchConditions.be;
+import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.classes;
+import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
+
+import com.google.common.collect.ImmutableList;
+import com.tngtech.archunit.base.DescribedPredicate;
+import com.tngtech.archunit.core.domain.JavaClass;
+import java.util.List;
+import java.util.regex.Pattern;
+
+/**
+ * The layers inside {@code core.array}. Released types must stay in that package, so it contains
+ * two layers: the contract, which every layer may use, and the facade, which no other layer may
+ * use. Each package below {@code internal} is one more layer.
+ */
+final class ArrayRules {
+  static final String CONTRACT = "contract";
+  static final String FACADE = "facade";
+
+  /** The layers from the lowest to the highest. Layers of the same level do not use each other. */
+  static final List<List<String>> LEVELS =
+      List.of(
+          List.of(CONTRACT),
+          List.of("member"),
+          List.of("membership"),
+          List.of("io"),
+          List.of("metadata"),
+          List.of("assembly"),
+          List.of("integrity", "atomic", "ownership"),
+          List.of("sync"),
+          List.of("management"),
+          List.of("lifecycle"),
+          List.of("peer"),
+          List.of(FACADE));
+
+  static final List<String> LAYERS = LEVELS.stream().flatMap(List::stream).toList();
+
+  /** The types of the contract and their nested types. The rest of the package is the facade. */
+  private static final Pattern CONTRACT_TYPES =
+      Pattern.compile(
+          "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
+              + "|ChecksumControl|ClusterPort|LateEffects|LateRange|MemberState|Mismatch|NextBitmap"
+              + "|ReadPolicy|RefusedElsewhere|SearchTime|SingleNode|WritesOutException"
+              + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
+
+  private final String array;
+
+  /** Creates the rules for the {@code core.array} package below the given root package. */
+  ArrayRules(String root) {
+    this.array = root + ".core.array";
+  }
+
+  List<Rule> rules() {
+    var rules = ImmutableList.<Rule>builder();
+    for (String layer : LAYERS.subList(0, LAYERS.size() - 1)) {
+      rules.add(
+          new Rule(
+              nameOfRule(layer),
+              noClasses()
+                  .that(in(List.of(layer)))
+                  .should()
+                  .dependOnClassesThat(in(forbiddenFor(layer)))));
+    }
+    return rules
+        .add(
+            new Rule(
+                "every class of core.array belongs to a layer",
+                classes().that().resideInAPackage(array + "..").should(be(in(LAYERS)))))
+        .build();
+  }
+
+  static String nameOfRule(String layer) {
+    return "the " + layer + " layer of core.array uses only the layers below it";
+  }
+
+  /** Returns the other layers of the same level, and all layers of higher levels. */
+  static List<String> forbiddenFor(String layer) {
+    return LEVELS.stream()
+        .dropWhile(level -> !level.contains(layer))
+        .flatMap(List::stream)
+        .filter(other -> !other.equals(layer))
+        .toList();
+  }
+
+  /** Returns the layer of a class, or an empty string if it is outside all layers. */
+  String layerOf(JavaClass type) {
+    JavaClass element = type.getBaseComponentType();
+    String name = element.getPackageName();
+    if (name.equals(array)) {
+      return CONTRACT_TYPES.matcher(element.getName().substring(array.length() + 1)).matches()
+          ? CONTRACT
+          : FACADE;
+    }
+    String internal = array + ".internal.";
+    return name.startsWith(internal) ? name.substring(internal.length()) : "";
+  }
+
+  private DescribedPredicate<JavaClass> in(List<String> layers) {
+    return describe("in the layers " + layers, type -> layers.contains(layerOf(type)));
+  }
+}

@@ -1,0 +1,14 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.simulation.SimDisk;
+
+/** A disk that stays open when its array gives it up, so that its power can be cut. */
+final class Unclosable extends ForwardingDevice {
+  Unclosable(SimDisk disk) {
+    super(disk);
+  }
+
+  @Override
+  public void close() {}
+}

@@ -1,0 +1,214 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.base.Splitter;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.CrashPoints;
+import io.mirrorctl.core.array.DiskImage;
+import io.mirrorctl.core.array.DiskLog;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.internal.atomic.RedoPowerBack.Guest;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SectorOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.IntPredicate;
+import java.util.function.UnaryOperator;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+
+/**
+ * Atomic writes, and power cuts at every point of them and of what is done about them afterwards.
+ */
+class RedoCrashTest {
+  private static final int FIRST = 3;
+  private static final int COUNT = 2;
+
+  private enum Operation {
+    /** Sectors are written together. */
+    ATOMIC,
+    /** The same sectors are written durably, as all clients write. */
+    PLAIN,
+    FAIL_1,
+    /** The array is stopped and assembled again. */
+    STOP
+  }
+
+  private static void live(
+      BitmapKind kind, UnaryOperator<BlockDevice> planted, Guest guest, String operations)
+      throws IOException {
+    List<DiskImage> before = RedoBench.create(kind);
+    List<SimDisk> disks = RedoBench.disks(before);
+    SectorOracle oracle = new SectorOracle(RedoBench.SECTORS);
+    DiskLog log = new DiskLog(oracle::promised);
+    MirrorArray array = start(disks, log, planted);
+    Set<Integer> plain = new HashSet<>();
+    int version = 0;
+    for (String operation : Splitter.on(' ').split(operations)) {
+      switch (Operation.valueOf(operation)) {
+        case ATOMIC -> {
+          version++;
+          array.device().writeAtomically(FIRST * 512L, oracle.issue(FIRST, COUNT, false));
+          oracle.acknowledge(FIRST, COUNT, true);
+        }
+        case PLAIN -> {
+          version++;
+          ByteBuffer data = oracle.issue(FIRST, COUNT, false);
+          plain.add(version);
+          array.device().write(FIRST * 512L, data, WriteOption.ONLY_DURABLE);
+          oracle.acknowledge(FIRST, COUNT, true);
+        }
+        case FAIL_1 -> array.members().fail("disk1");
+        case STOP -> {
+          array.close();
+          disks = disks.stream().map(SimDisk::reopen).toList();
+          array = start(disks, log, planted);
+        }
+      }
+    }
+    RedoPowerBack powerBack = new RedoPowerBack(FIRST, COUNT, plain, guest);
+    CrashPoints points =
+        new CrashPoints(before, (left, promised) -> powerBack.check(left, oracle, promised));
+    points.judge(log.entries(), 0, oracle.promised());
+    System.out.printf(
+        "%s, bitmap %s: %d cuts, %s%n", operations, kind, points.cuts(), powerBack.figures());
+  }
+
+  private static MirrorArray start(
+      List<SimDisk> disks, DiskLog log, UnaryOperator<BlockDevice> planted) throws IOException {
+    List<BlockDevice> members = new ArrayList<>();
+    for (int i = 0; i < disks.size(); i++) {
+      members.add(planted.apply(log.logged(0, i, disks.get(i))));
+    }
+    return RedoBench.assemble(members, log);
+  }
+
+  private static void live(BitmapKind kind, String operations) throws IOException {
+    live(kind, UnaryOperator.identity(), Guest.STRANGER, operations);
+  }
+
+  @ParameterizedTest
+  @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
+  void anAtomicWriteIsThereAsAWholeOrNotAtAll(BitmapKind kind) throws IOException {
+    live(kind, "ATOMIC");
+  }
+
+  @Tag("nightly")
+  @Test
+  void theSameAfterAnotherOneInTheSamePlace() throws IOException {
+    live(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
+  }
+
+  @Tag("slow")
+  @Test
+  void theSameWithoutAMember() throws IOException {
+    live(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
+  }
+
+  @Tag("nightly")
+  @Test
+  void theSameAfterAStop() throws IOException {
+    live(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
+  }
+
+  @Tag("slow")
+  @Test
+  void whatIsWrittenBehindItIsNotUndone() throws IOException {
+    live(BitmapKind.INTERNAL, "ATOMIC PLAIN");
+  }
+
+  /** What is given back is given back again after a crash, and never what clients have by then. */
+  @Tag("slow")
+  @ParameterizedTest
+  @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
+  void theAreaCanBeGivenBackAfterEveryCut(BitmapKind kind) throws IOException {
+    long end = RedoBench.SECTORS * 512L;
+    byte[] front = ArrayRig.bytes(1, 512);
+    byte[] behind = ArrayRig.bytes(2, 512);
+    List<DiskImage> before = RedoBench.create(kind);
+    int[] acknowledged = {0};
+    DiskLog log = new DiskLog(acknowledged::clone);
+    MirrorArray array = start(RedoBench.disks(before), log, UnaryOperator.identity());
+    array.device().write(end - 512, ByteBuffer.wrap(front), WriteOption.ONLY_DURABLE);
+    acknowledged[0]++;
+    array.redo().erase();
+    array.device().write(end, ByteBuffer.wrap(behind), WriteOption.ONLY_DURABLE);
+    acknowledged[0]++;
+    CrashPoints points =
+        new CrashPoints(
+            before,
+            (left, owed) -> {
+              MirrorArray again = RedoBench.assemble(RedoBench.disks(left), Runnable::run);
+              again.redo().erase();
+              byte[] data = new byte[1024];
+              again.device().read(end - 512, ByteBuffer.wrap(data));
+              assertThat(owed[0] < 1 || Arrays.equals(data, 0, 512, front, 0, 512)).isTrue();
+              assertThat(owed[0] < 2 || Arrays.equals(data, 512, 1024, behind, 0, 512)).isTrue();
+            });
+    points.judge(log.entries(), 0, acknowledged);
+    assertThat(points.cuts()).isGreaterThan(10);
+  }
+
+  // ---- planted bugs
+
+  /** Some durable writes are not durable: those in the redo area of so many bytes. */
+  private static UnaryOperator<BlockDevice> notDurable(IntPredicate lengths) {
+    return disk ->
+        new ForwardingDevice(disk) {
+          @Override
+          public void write(long offset, ByteBuffer from, Set<WriteOption> options)
+              throws IOException {
+            boolean planted =
+                offset == RedoBench.place((1 << 20) / 512) && lengths.test(from.remaining());
+            super.write(offset, from, planted ? WriteOption.NONE : options);
+          }
+        };
+  }
+
+  private static void assertFound(
+      String complaint, UnaryOperator<BlockDevice> planted, Guest guest, String operations) {
+    assertThatThrownBy(() -> live(BitmapKind.INTERNAL, planted, guest, operations))
+        .isInstanceOf(Throwable.class)
+        .hasMessageContaining(complaint);
+  }
+
+  @Tag("slow")
+  @Test
+  void dataThatIsNotKeptBeforeItIsInPlaceIsFound() {
+    assertFound(
+        "beside that of the first", notDurable(length -> length > 4096), Guest.STRANGER, "ATOMIC");
+  }
+
+  @Tag("slow")
+  @Test
+  void anEntryThatIsNotVoidBeforeTheRangeGoesIsFound() {
+    assertFound(
+        "sector 3 holds version 1; 2 to 2 may be read",
+        notDurable(length -> length == 4096),
+        Guest.STRANGER,
+        "ATOMIC PLAIN");
+  }
+
+  @Tag("slow")
+  @Test
+  void anEntryThatIsFinishedThoughAnotherProgramHadTheArrayIsFound() {
+    assertFound(
+        "what another program has written",
+        UnaryOperator.identity(),
+        Guest.SILENT_STRANGER,
+        "ATOMIC");
+  }
+}

@@ -1,0 +1,180 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.hash.HashCode;
+import com.google.common.hash.Hashing;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.CrashPoints;
+import io.mirrorctl.core.array.DiskImage;
+import io.mirrorctl.core.array.DiskLog;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.simulation.SectorOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+
+/**
+ * Takes disks with a redo area into use after a power cut, and sees that each atomic write is there
+ * as a whole or not at all: with both members, with either alone, after another power cut while it
+ * was being finished, and after a program has had the array that knows nothing of it. What is
+ * written then is never undone.
+ */
+final class RedoPowerBack {
+  /** Who else has the disks between the power cut and this program. */
+  enum Guest {
+    /** Who knows of no redo area, and says so by its superblocks. */
+    STRANGER,
+    /** A planted bug: the same, and the superblocks do not tell. */
+    SILENT_STRANGER
+  }
+
+  /** The first sector of the data on each disk. */
+  private static final long DATA_START = 2048;
+
+  private final int first;
+  private final int count;
+  private final Set<Integer> plain;
+  private final Guest guest;
+  private final Set<HashCode> seen = new HashSet<>();
+  private final Set<HashCode> seenData = new HashSet<>();
+  private long outcomes;
+
+  /**
+   * @param first of the sectors that are written together
+   * @param plain versions of them that need not be there as a whole
+   */
+  RedoPowerBack(int first, int count, Set<Integer> plain, Guest guest) {
+    this.first = first;
+    this.count = count;
+    this.plain = plain;
+    this.guest = guest;
+  }
+
+  String figures() {
+    return "%d outcomes, %d of them different, %d with other data"
+        .formatted(outcomes, seen.size(), seenData.size());
+  }
+
+  void check(List<DiskImage> images, SectorOracle oracle, int[] promised) throws IOException {
+    outcomes++;
+    if (!seen.add(fingerprint(images, promised, 0))) {
+      return;
+    }
+    if (seenData.add(fingerprint(images, promised, DATA_START))) {
+      checkInterrupted(images, oracle, promised);
+    }
+    List<Integer> inSync = goOn(RedoBench.disks(images), oracle, promised);
+    for (int disk : inSync) {
+      var _ = goOn(List.of(RedoBench.disks(images).get(disk)), oracle, promised);
+    }
+    List<SimDisk> lent = inSync.stream().map(RedoBench.disks(images)::get).toList();
+    byte[] theirs = ArrayRig.bytes(0x5a, 512);
+    RedoBench.useElsewhere(lent, first, theirs, guest == Guest.SILENT_STRANGER);
+    assertHolds("what another program has written", lent, theirs);
+  }
+
+  private void assertHolds(String what, List<SimDisk> disks, byte[] data) throws IOException {
+    byte[] all = RedoBench.read(RedoBench.assemble(disks, Runnable::run));
+    assertThat(Arrays.mismatch(Arrays.copyOfRange(all, first * 512, (first + 1) * 512), data))
+        .as("first byte that is not %s", what)
+        .isEqualTo(-1);
+  }
+
+  /**
+   * @param from the first sector that matters
+   */
+  private static HashCode fingerprint(List<DiskImage> images, int[] promised, long from) {
+    List<HashCode> all = new ArrayList<>();
+    for (DiskImage image : images) {
+      Map<Long, DiskImage.Content> sectors = new HashMap<>(image.sectors());
+      sectors.keySet().removeIf(sector -> sector < from);
+      all.add(new DiskImage(sectors).fingerprint());
+    }
+    all.add(Hashing.murmur3_128().hashInt(Arrays.hashCode(promised)));
+    return Hashing.combineOrdered(all);
+  }
+
+  /**
+   * What is written from now on lasts, whatever was left of an atomic write.
+   *
+   * @return which of the disks are in sync
+   */
+  private List<Integer> goOn(List<SimDisk> disks, SectorOracle oracle, int[] promised)
+      throws IOException {
+    MirrorArray array = RedoBench.assemble(disks, Runnable::run);
+    checkWhole(array, oracle, promised);
+    List<Integer> inSync = inSync(array, disks);
+    array.device().write(first * 512L, ArrayRig.filled(0xa5, 512), WriteOption.ONLY_DURABLE);
+    for (int disk : inSync) {
+      SimDisk alone = DiskImage.of(disks.get(disk)).disk("disk", RedoBench.DISK_BYTES);
+      assertHolds("what was written since", List.of(alone), ArrayRig.bytes(0xa5, 512));
+    }
+    return inSync;
+  }
+
+  private static List<Integer> inSync(MirrorArray array, List<SimDisk> disks) {
+    List<Integer> inSync = new ArrayList<>();
+    for (ArrayStatus.MemberStatus member : array.status().members()) {
+      if (member.state() instanceof MemberState.InSync) {
+        inSync.add(disks.stream().map(SimDisk::name).toList().indexOf(member.disk()));
+      }
+    }
+    return inSync;
+  }
+
+  private void checkWhole(MirrorArray array, SectorOracle oracle, int[] promised)
+      throws IOException {
+    byte[] data = RedoBench.read(array);
+    oracle.check(data, promised);
+    int one = oracle.version(first, data, first * 512);
+    for (int sector = first + 1; sector < first + count; sector++) {
+      int other = oracle.version(sector, data, sector * 512);
+      if (!plain.contains(Math.max(one, other))) {
+        assertThat(other)
+            .as("version of sector %d, beside that of the first", sector)
+            .isEqualTo(one);
+      }
+    }
+  }
+
+  /** The power goes again at any point of the start. */
+  private void checkInterrupted(List<DiskImage> images, SectorOracle oracle, int[] promised)
+      throws IOException {
+    DiskLog log = new DiskLog(() -> promised);
+    List<SimDisk> disks = RedoBench.disks(images);
+    List<BlockDevice> logged = new ArrayList<>();
+    for (int i = 0; i < disks.size(); i++) {
+      logged.add(log.logged(0, i, disks.get(i)));
+    }
+    var _ = RedoBench.assemble(logged, log);
+    CrashPoints points =
+        new CrashPoints(
+            images,
+            (left, owed) -> {
+              if (seenData.add(fingerprint(left, owed, DATA_START))) {
+                List<SimDisk> both = RedoBench.disks(left);
+                MirrorArray array = RedoBench.assemble(both, Runnable::run);
+                checkWhole(array, oracle, owed);
+                for (int disk : inSync(array, both)) { // the other one is lost, too
+                  List<DiskImage> alone = List.of(left.get(disk));
+                  if (seenData.add(fingerprint(alone, owed, DATA_START))) {
+                    checkWhole(
+                        RedoBench.assemble(RedoBench.disks(alone), Runnable::run), oracle, owed);
+                  }
+                }
+              }
+            });
+    points.judge(log.entries(), 0, promised);
+  }
+}

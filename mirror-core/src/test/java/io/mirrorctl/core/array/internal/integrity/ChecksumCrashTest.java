@@ -1,0 +1,105 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.base.Splitter;
+import com.google.common.collect.Lists;
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.array.internal.integrity.ChecksumCrashSearch.Step;
+import io.mirrorctl.core.format.BitmapKind;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/**
+ * Every outcome of a power cut leaves only true checksums (I13): {@link ChecksumCrashSearch}. Names
+ * such as C1 are those of {@link PlantedChecksumBugsTest}.
+ */
+@ExtendWith(Silent.class)
+class ChecksumCrashTest {
+
+  private static void search(BitmapKind kind, String... workloads) throws IOException {
+    var search = new ChecksumCrashSearch(kind);
+    for (String line : workloads) {
+      List<Step> steps = Splitter.on(' ').splitToStream(line).map(Step::valueOf).toList();
+      assertThat(search.judge(steps)).as("the array allows %s", line).isTrue();
+    }
+    System.out.printf("checksums, %s: %s%n", List.of(workloads), search.figures());
+  }
+
+  private static void search(String... workloads) throws IOException {
+    search(BitmapKind.INTERNAL, workloads);
+  }
+
+  /** C1, C5. */
+  @Test
+  void whileAWriteIsSweptAndItsPageStored() throws IOException {
+    search("WRITE_0 SWEEP STORE SWEEP");
+  }
+
+  /** C8. */
+  @Tag("slow")
+  @Test
+  void afterPartsOfBlocksAndTrims() throws IOException {
+    search("PART STOP", "WRITE_0 STOP TRIM SWEEP STORE CHECK");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileAPageIsWrittenAgainThroughAnotherChunk() throws IOException {
+    search("WRITE_4 SWEEP WRITE_0 STORE SWEEP");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileTheChunksOfACrashAreCopied() throws IOException {
+    search("WRITE_4 DIE COPY SWEEP FILL");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileChecksumsGoAndCome() throws IOException {
+    search("OFF WRITE_0 SWEEP ON FILL");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileTheArrayShrinksAndGrows() throws IOException {
+    search("SHRINK WRITE_0 SWEEP GROW FILL");
+  }
+
+  /** The member misses a mark and a page whose chunk is clean, so no copy of data comes there. */
+  @Tag("slow")
+  @Test
+  void whileAMemberReturns() throws IOException {
+    search("WRITE_0 SWEEP FAIL WRITE_4 STORE READD COPY SWEEP STORE");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileADiskIsReplaced() throws IOException {
+    search("WRITE_0 SWEEP REPLACE STORE COPY STORE");
+  }
+
+  @Tag("slow")
+  @Test
+  void whileOneNodeUsesAClusteredBitmap() throws IOException {
+    search(BitmapKind.CLUSTERED, "WRITE_0 SWEEP DIE FILL");
+  }
+
+  @Tag("nightly")
+  @Test
+  void afterAWriteAndAnyTwoSteps() throws IOException {
+    var search = new ChecksumCrashSearch(BitmapKind.INTERNAL);
+    for (List<Step> two : Lists.cartesianProduct(List.of(Step.values()), List.of(Step.values()))) {
+      List<Step> steps = new ArrayList<>(List.of(Step.WRITE_0));
+      steps.addAll(two);
+      steps.addAll(List.of(Step.COPY, Step.SWEEP));
+      boolean _ = search.judge(steps);
+    }
+    System.out.printf("checksums, any two steps: %s%n", search.figures());
+  }
+}

@@ -1,0 +1,150 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.Sought;
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/**
+ * Bugs in the choice of a recovery source and in the damage log, with the tests that detect them.
+ */
+@Tag("slow")
+@ExtendWith(Silent.class)
+class PlantedRecoveryBugsTest {
+  private static final String SIMULATION =
+      "internal.integrity.CorruptionSimulationTest#noCorruptionSpreadsAndNoWriteIsLost";
+
+  static Stream<Sought> bugs() {
+    return Stream.of(
+        new Sought(
+            PlantedBug.of(
+                "source1: a resync ignores the last known checksum",
+                "core/array/internal/integrity/SourceChoice",
+                ".or(() -> matching(copies, lastKnown))",
+                ""),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source2: a re-add invalidates checksums",
+                "core/bitmap/WriteIntentBitmap",
+                "needDirtyChunks(true);",
+                "needDirtyChunks(false);"),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source3: a returning member is never a source",
+                "core/array/internal/integrity/Verifier",
+                "recovering = readRecovering(block);",
+                "recovering = Map.of();"),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source4: a read repair is not verified",
+                "core/array/internal/io/ReadRepair",
+                "&& isVerified(offset, into, unreadable)",
+                ""),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source5: a read precedes the choice of the resync",
+                "core/array/internal/io/ArrayData",
+                "guard.reconcile(offset, all);",
+                ""),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source6: checksums beyond a dirty chunk are discarded unused",
+                "core/array/internal/sync/SyncPass",
+                "copy.reconcile(kept, rest);",
+                ""),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source7: a partial write discards a checksum unused",
+                "core/array/internal/integrity/ClientGuard",
+                "if (kept.isPresent()) {",
+                "if (false) {"),
+            SIMULATION,
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source8: checksums remain valid after a crash",
+                "core/array/internal/assembly/Assembly",
+                "loadSlot(candidate, slot, bitmap, false);",
+                "loadSlot(candidate, slot, bitmap, true);"),
+            "internal.integrity.RecoverySourceTest#afterARestartAReturningCopyIsListedButDoesNotWin",
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source9: a majority is ignored",
+                "core/array/internal/integrity/SourceChoice",
+                "return majority(copies)",
+                "return Optional.<Leg>empty()"),
+            "internal.integrity.RecoverySourceTest#aMajorityBeatsADiskThatLostAFlushedWrite",
+            "I15"),
+        new Sought(
+            PlantedBug.of(
+                "source10: a takeover restores the old copy",
+                "core/array/internal/integrity/Reconciler",
+                "isShared || !equalizes",
+                "!equalizes"),
+            "internal.integrity.RecoverySourceTest#aTakeoverKeepsTheCopyThatSurvivorsRead",
+            "I10"),
+        new Sought(
+            PlantedBug.of(
+                "source11: a read returns an incomplete write",
+                "core/array/internal/integrity/ClientGuard",
+                "!ranges.isFree(range)",
+                "false"),
+            "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",
+            "I10"),
+        new Sought(
+            PlantedBug.of(
+                "source12: uncertain sectors are not listed",
+                "core/array/internal/integrity/DamageLog",
+                "r.uncertain().with(sectors)",
+                "r.uncertain()"),
+            "internal.integrity.RecoverySourceTest#aResyncKeepsTheMatchingCopyAndArchivesTheOther",
+            "uncertain sectors"),
+        new Sought(
+            PlantedBug.of(
+                "source13: damaged blocks get new checksums",
+                "core/array/Scrubbing",
+                ".forEach(common::drop)",
+                ""),
+            "internal.integrity.RecoverySourceTest#damageSurvivesCrashesAndNewDisksUntilItIsRewritten",
+            "damaged sectors"),
+        new Sought(
+            PlantedBug.of(
+                "source14: a save overwrites the changes of another node",
+                "core/array/internal/integrity/DamageLog",
+                "refresh(); Set<",
+                "Set<"),
+            "internal.integrity.RecoverySourceTest#aTakeoverKeepsTheCopyThatSurvivorsRead",
+            "both changes"),
+        new Sought(
+            PlantedBug.of(
+                "source15: one member is believed about a hole",
+                "core/array/internal/integrity/VerifiedExtents",
+                "isData || isConfirmed",
+                "true || isConfirmed"),
+            "internal.integrity.RecoverySourceTest#onlyConfirmedHolesAreReported",
+            "a false hole"));
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void itsTestFindsTheBug(Sought sought) throws Exception {
+    sought.bug().assertFoundBy("core.array." + sought.test(), sought.complaint());
+  }
+}

@@ -1,0 +1,213 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.array.ChecksumBench.BLOCKS;
+import static io.mirrorctl.core.array.ChecksumBench.DATA;
+import static io.mirrorctl.core.array.ChecksumBench.VALUES_PER_PAGE;
+import static io.mirrorctl.core.array.ChecksumBench.assertNoneIsCalledWrong;
+import static io.mirrorctl.core.array.ChecksumBench.assertTrueOnDisks;
+import static io.mirrorctl.core.array.ChecksumBench.blocks;
+import static io.mirrorctl.core.array.ChecksumBench.check;
+import static io.mirrorctl.core.array.ChecksumBench.content;
+import static io.mirrorctl.core.array.ChecksumBench.fill;
+import static io.mirrorctl.core.array.ChecksumBench.once;
+import static io.mirrorctl.core.array.ChecksumBench.store;
+import static io.mirrorctl.core.array.ChecksumBench.write;
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.array.ArrayInternals;
+import io.mirrorctl.core.array.ChecksumBench;
+import io.mirrorctl.core.array.CrashBench;
+import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.Scrubbing.Correction;
+import io.mirrorctl.core.array.TestNode;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.simulation.ChecksumOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Predicate;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/**
+ * As {@link ChecksumSchedulesTest}, on an array that three nodes share. One thread acts for all of
+ * them, so no node writes where another one has its window.
+ */
+@ExtendWith(Silent.class)
+class SharedChecksumsTest {
+  private static final ChecksumArea AREA =
+      new ChecksumArea((long) BLOCKS * BLOCK_BYTES, DiskSharers.SLOTS, VALUES_PER_PAGE);
+
+  private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.CLUSTERED);
+  private final DiskSharers cluster =
+      new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+  private final TestNode first = cluster.joinIdle();
+  private final TestNode second = cluster.joinIdle();
+  private final TestNode third = cluster.joinIdle();
+  private final MirrorArray one = first.array();
+  private final MirrorArray two = second.array();
+
+  SharedChecksumsTest() throws Exception {}
+
+  private static void writeAndSweep(MirrorArray array, long block, int version) throws IOException {
+    write(array, block, version);
+    array.clearIdleBits();
+  }
+
+  private static Predicate<SimOperation> reads(long offset) {
+    return operation -> operation.kind() == SimOperation.Kind.READ && operation.offset() == offset;
+  }
+
+  private static Predicate<SimOperation> readsBits(TestNode of) {
+    return reads(8192 + 4096L * of.slot());
+  }
+
+  private void hookFirst(SimDisk.Hook hook) {
+    first.disk(0).hook(hook);
+    first.disk(1).hook(hook);
+  }
+
+  private void assertCovered() {
+    assertTrueOnDisks(disks);
+    assertThat(new ChecksumOracle().isCovered(disks)).isTrue();
+  }
+
+  @Test
+  void aLateSweepOfAnEarlierWriterOnlyMarksThePageAgain() throws IOException {
+    write(one, 0, 1);
+    writeAndSweep(two, 0, 2);
+    fill(two);
+    one.clearIdleBits();
+    assertTrueOnDisks(disks);
+    fill(one);
+    assertCovered();
+    assertNoneIsCalledWrong(third.array());
+  }
+
+  @Test
+  void aWriteBetweenAWindowAndTheStoreOfItsPageStaysMarked() throws IOException {
+    writeAndSweep(one, 0, 1);
+    one.checksums().work().beginTurn();
+    var _ = one.scrubbing().fill(AREA.rangeOf(0));
+    writeAndSweep(two, 0, 2);
+    one.checksums().work().endTurn();
+    assertTrueOnDisks(disks);
+    assertNoneIsCalledWrong(one);
+    fill(two);
+    assertCovered();
+  }
+
+  /** C14. */
+  @Test
+  void aNodeKeepsNoPartOfAPageForItsNextTurn() throws IOException {
+    for (int block = 0; block < VALUES_PER_PAGE; block++) {
+      writeAndSweep(one, block, 1);
+    }
+    one.checksums().work().beginTurn();
+    var _ = one.scrubbing().fill(blocks(0, 1));
+    one.checksums().work().endTurn();
+    writeAndSweep(two, 0, 2);
+    fill(two);
+
+    fill(one);
+    assertCovered();
+    assertNoneIsCalledWrong(one);
+  }
+
+  /** C10. */
+  @Test
+  void aSweepBetweenTheReadsOfASlotHidesNoWrite() throws IOException {
+    write(two, 0, 1);
+    AtomicBoolean swept = once(this::hookFirst, readsBits(second), two::clearIdleBits);
+    assertNoneIsCalledWrong(one);
+    assertThat(swept).isTrue();
+  }
+
+  /** C15: the marks move from a slot that is not read yet to one that is. */
+  @Test
+  void aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite() throws IOException {
+    writeAndSweep(third.array(), 0, 1);
+    third.die("killed");
+    AtomicBoolean asked =
+        once(
+            this::hookFirst,
+            readsBits(third),
+            () -> {
+              if (first.calling.get() == 0) { // Otherwise the first node holds the token.
+                second.control().adopt(third.slot());
+              }
+            });
+
+    assertNoneIsCalledWrong(one);
+    assertThat(asked).isTrue();
+  }
+
+  /** C9. */
+  @Test
+  void theMarksOfADeadNodeAreTakenOver() throws IOException {
+    writeAndSweep(two, 0, 1);
+    write(two, 7, 2);
+    cluster.kill(second);
+    assertTrueOnDisks(disks);
+    CrashBench.copyAll(one);
+    one.clearIdleBits();
+    assertTrueOnDisks(disks);
+    fill(one);
+    assertCovered();
+  }
+
+  /** C17: it has missed that the marks were set. */
+  @Test
+  void aMemberThatIsFilledGetsTheMarksOfAllSlots() throws IOException {
+    byte[] unmarked = disks.get(1).peek(DATA + AREA.marksAt(second.slot(), 0), BLOCK_BYTES);
+    writeAndSweep(two, 0, 1);
+    first.fail(1);
+    disks.get(1).corrupt(DATA + AREA.marksAt(second.slot(), 0), unmarked);
+    first.reAdd(1);
+    CrashBench.copyAll(one);
+    assertTrueOnDisks(disks);
+  }
+
+  /** C18: the copy of its older marks reaches the member after its newer ones. */
+  @Test
+  void aNodeWritesAllItsMarksAgainAfterAChangeOfMembers() throws IOException {
+    first.fail(1);
+    first.reAdd(1);
+    SectorRange marks =
+        SectorRange.coveringBytes(DATA + AREA.marksAt(second.slot(), 0), BLOCK_BYTES);
+    AtomicBoolean overtaken =
+        once(
+            first.disk(1)::hook,
+            operation -> operation.changes(marks),
+            () -> {
+              write(two, 0, 1);
+              store(two);
+            });
+    CrashBench.copyAll(one);
+    assertThat(overtaken).isTrue();
+    CrashBench.copyAll(two);
+    two.clearIdleBits();
+    assertThat(ArrayInternals.of(two).bitmap().dirtyChunks()).isZero();
+    assertTrueOnDisks(disks);
+  }
+
+  @Test
+  void oneNodeMendsByTheValuesThatAnotherHasMade() throws IOException {
+    assertNoneIsCalledWrong(one); // it has the old page in its cache
+    writeAndSweep(two, 0, 1);
+    fill(two);
+    disks.getFirst().corrupt(DATA, content(0));
+
+    assertThat(check(one, new Correction.Mend()))
+        .singleElement()
+        .satisfies(found -> assertThat(found.wrong()).containsExactly("disk0"));
+    assertThat(disks.getFirst().peek(DATA, BLOCK_BYTES)).isEqualTo(content(1));
+  }
+}

@@ -1,0 +1,207 @@
+package io.mirrorctl.core.array.internal.io;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberChangesTest;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.schedule.Patch;
+import io.mirrorctl.core.schedule.Program;
+import io.mirrorctl.core.schedule.Schedules;
+import io.mirrorctl.core.schedule.Threads;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.Executor;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+
+/** The two lists that decide who may write where, under every schedule of a few threads. */
+class AccessInterleavingsTest {
+  private static final SectorRange ALL = new SectorRange(0, 16);
+  private static final SectorRange LEFT = new SectorRange(0, 8);
+  private static final SectorRange RIGHT = new SectorRange(8, 16);
+  private static final SectorRange QUARTER = new SectorRange(0, 4);
+  private static final SectorRange NEXT_QUARTER = new SectorRange(4, 8);
+
+  /** Two writers, and another node that copies where they write. */
+  static final class WritersAndACopy implements Program {
+    private final SuspendList list = new SuspendList(true, Ticker.systemTicker());
+    private boolean copying;
+    private int writing;
+
+    @Override
+    public void start(Threads threads) {
+      threads.start("writer", () -> write(LEFT));
+      threads.start("another writer", () -> write(ALL));
+      threads.start(
+          "copy",
+          () -> {
+            list.suspend(1, List.of(LEFT));
+            copying = true;
+            assertThat(writing).as("writes in the window when it is there").isZero();
+            Threads.point();
+            copying = false;
+            list.suspend(1, List.of());
+          });
+    }
+
+    private void write(SectorRange range) throws Exception {
+      while (!list.tryEnter(range)) {
+        list.awaitFree(range);
+      }
+      writing++;
+      assertThat(copying).as("a write begins in the window").isFalse();
+      Threads.point();
+      writing--;
+      list.exit(range);
+    }
+  }
+
+  @Test
+  void nobodyWritesWhereAnotherNodeCopies() {
+    assertThat(Schedules.of(WritersAndACopy.class).explore(3)).isGreaterThan(1000);
+  }
+
+  @Test
+  @Tag("nightly")
+  void andWithMorePreemptions() {
+    assertThat(Schedules.of(WritersAndACopy.class).explore(6)).isGreaterThan(20_000);
+    assertThat(Schedules.of(FourOfARangeLock.class).explore(5)).isGreaterThan(50_000);
+  }
+
+  @Tag("slow")
+  @Test
+  void aWriterThatLooksBeforeItIsCountedIsFound() {
+    var t6 =
+        Patch.of(
+            SuspendList.class,
+            "      inFlight.add(range);",
+            "      lock.unlock();\n      lock.lock();\n      inFlight.add(range);");
+    assertThatThrownBy(() -> Schedules.of(WritersAndACopy.class, t6).explore(3))
+        .hasStackTraceContaining("in the window");
+  }
+
+  /** A range that is had, two who want it, and one beside them who ends the first hold. */
+  static final class FourOfARangeLock implements Program {
+    private final RangeLock lock = new RangeLock();
+    private final List<String> served = new ArrayList<>();
+    private boolean secondCameFirst;
+    private int inside;
+
+    @Override
+    public void start(Threads threads) throws Exception {
+      RangeLock.Hold had = lock.acquire(QUARTER);
+      threads.start("second", () -> use("second"));
+      threads.start(
+          "third",
+          () -> {
+            secondCameFirst = !lock.isFree(NEXT_QUARTER) && served.isEmpty();
+            use("third");
+          });
+      threads.start(
+          "beside",
+          () -> {
+            lock.acquire(RIGHT).close();
+            had.close();
+          });
+      threads.atEnd(() -> {
+        assertThat(lock.size()).isZero();
+        if (secondCameFirst) {
+          assertThat(served).as("in the order of asking").containsExactly("second", "third");
+        }
+      });
+    }
+
+    private void use(String name) throws Exception {
+      try (RangeLock.Hold _ = lock.acquire(LEFT)) {
+        served.add(name);
+        assertThat(++inside).as("at once in one range").isEqualTo(1);
+        Threads.point();
+        inside--;
+      }
+    }
+  }
+
+  @Test
+  void aRangeIsOnesAloneInTheOrderOfAsking() {
+    assertThat(Schedules.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
+  }
+
+  @Tag("slow")
+  @Test
+  void aRequestThatOvertakesOneThatWaitsIsFound() {
+    var overtaking =
+        Patch.of(
+            RangeLock.class,
+            "        if (earlier.overlaps(mine)) {\n          mine.ahead++;",
+            "        if (earlier.overlaps(mine) && earlier.ahead == 0) {\n"
+                + "          mine.ahead++;");
+    assertThatThrownBy(() -> Schedules.of(FourOfARangeLock.class, overtaking).explore(2))
+        .hasStackTraceContaining("at once in one range");
+  }
+
+  /** A write, while another node gives a member up and dies before any superblock says so. */
+  static final class WriteBesideAnInterruptedChange implements Program {
+    private final Set<Member> written = new HashSet<>();
+
+    @Override
+    public void start(Threads threads) {
+      MemberSet set = MemberChangesTest.twoMembers();
+      var gate = new IoGate(Ticker.systemTicker());
+      var members =
+          new MemberChanges(
+              set,
+              gate,
+              ClusterPort.singleNode(),
+              false,
+              env(_ -> {})); // it has to wait for the other node's change
+      members.commits().writeBy(new MemberChangesTest.Superblocks());
+      var suspended = new SuspendList(true, Ticker.systemTicker());
+      var writes =
+          new MemberWrites(
+              new MemberWrite.Way(members, gate, suspended, env(Runnable::run)), _ -> {});
+      threads.start(
+          "write",
+          () -> {
+            writes
+                .write(
+                    LEFT, MemberWrite.Durable.NOTHING, () -> {}, leg -> written.add(leg.member()))
+                .toAcknowledge();
+            assertThat(written).as("who has an acknowledged write").hasSize(2);
+          });
+      threads.start(
+          "change",
+          () -> {
+            members.condemnNumbers(Set.of(1));
+            gate.hold();
+            var _ = members.commits().adopt(set.withEvents(set.events() + 1));
+            members.resume();
+          });
+    }
+
+    private static Env env(Executor io) {
+      Env system = Env.system();
+      return new Env(system.ticker(), system.wallClock(), system.random(), io, system.timer());
+    }
+  }
+
+  @Test
+  void aWriteIsOnEveryMemberThatStaysWhenItIsAcknowledged() {
+    var late = // also between its last request and the acknowledgement others may go on
+        Patch.of(
+            MemberWrite.class,
+            "    gate.exit();\n  }\n",
+            "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
+    assertThat(Schedules.of(WriteBesideAnInterruptedChange.class, late).explore(2))
+        .isGreaterThan(80);
+  }
+}

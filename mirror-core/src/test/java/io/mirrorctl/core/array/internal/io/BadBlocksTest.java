@@ -1,0 +1,43 @@
+package io.mirrorctl.core.array.internal.io;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import org.junit.jupiter.api.Test;
+
+class BadBlocksTest {
+  private static SectorRange place(int number) {
+    return SectorRange.ofLength(10_000 + number * 16L, 8);
+  }
+
+  /** Else what was lost would pass for data after a restart. */
+  @Test
+  void whatHasNoRoomAfterAWriteStaysInTheLogOnDisk() throws IOException {
+    SimDisk disk = ArrayRig.newDisks(1).getFirst();
+    Superblock own = ArrayRig.superblock(disk);
+    var blocks = new BadBlocks(BadBlockLog.EMPTY);
+    int added = 0;
+    while (blocks.addIfFits(BadBlockLog.of(place(added)), own)) {
+      added++;
+    }
+    assertThat(added).isEqualTo(512);
+    assertThat(blocks.log().overlaps(place(added))).isFalse();
+    blocks.stored(blocks.toStore(own));
+
+    blocks.written(SectorRange.ofLength(place(3).start() + 2, 1));
+
+    assertThat(blocks.overlap(SectorRange.ofLength(place(3).start() + 2, 1))).isFalse();
+    BadBlockLog stored = blocks.toStore(own);
+    for (int number = 0; number < added; number++) {
+      assertThat(BadBlockLog.of(place(number)).without(stored).isEmpty()).isTrue();
+    }
+    blocks.written(place(7));
+    assertThat(blocks.toStore(own)).isEqualTo(blocks.log());
+  }
+}

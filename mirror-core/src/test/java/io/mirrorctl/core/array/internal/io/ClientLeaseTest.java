@@ -1,0 +1,183 @@
+package io.mirrorctl.core.array.internal.io;
+
+import static io.mirrorctl.core.array.ArrayRig.assertEqualData;
+import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ArrayRig.filled;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.StartingDisk;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ClientLease;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Stream;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** A client gives a connection up while what it sent there waits for its turn. */
+class ClientLeaseTest {
+  private static final int BLOCK = 4096;
+
+  private final List<SimDisk> disks = ArrayRig.disks(2);
+  private final AtomicBoolean valid = new AtomicBoolean(true);
+  private final ClientLease lease = new ClientLease(valid::get);
+  private final ExecutorService threads = Executors.newCachedThreadPool();
+  private LocalMirror mirror;
+
+  @BeforeEach
+  void assemble() throws IOException {
+    disks.forEach(
+        disk -> disk.features(EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES)));
+    ArrayRig.createArray(BitmapKind.INTERNAL, disks);
+    mirror =
+        ArrayRig.assemble(disks.stream().map(disk -> new StartingDisk(disk, threads)).toList());
+    ArrayRig.write(mirror, 0, 1, 4 * BLOCK);
+  }
+
+  @AfterEach
+  void close() throws IOException {
+    mirror.close();
+    threads.shutdownNow();
+  }
+
+  /** A change of the second block, and maybe of others. */
+  interface Change {
+    void make(BlockDevice device) throws IOException;
+  }
+
+  static Stream<Change> changes() {
+    return Stream.of(
+        device -> device.write(BLOCK, filled(9, BLOCK)),
+        device -> device.write(BLOCK + 1, filled(9, 100)),
+        device -> device.writeZeroes(BLOCK, BLOCK, WriteOption.NONE),
+        device -> device.discard(BLOCK, BLOCK, WriteOption.NONE),
+        device ->
+            device.update(
+                BLOCK,
+                BLOCK,
+                held -> {
+                  held.put(bytes(9, BLOCK));
+                  return true;
+                },
+                WriteOption.NONE));
+  }
+
+  @ParameterizedTest
+  @MethodSource("changes")
+  void whatWaitedTooLongDoesNotUndoWhatIsNewer(Change change) throws Exception {
+    var inside = new CountDownLatch(1);
+    var go = new CountDownLatch(1);
+    disks
+        .getFirst()
+        .hook(operation -> {
+          if (operation.kind() == SimOperation.Kind.WRITE && inside.getCount() > 0) {
+            inside.countDown();
+            Uninterruptibles.awaitUninterruptibly(go);
+          }
+        });
+    CompletableFuture<Void> first = begin(device -> device.write(0, filled(2, 4 * BLOCK)));
+    inside.await();
+    Thread[] late = new Thread[1];
+    CompletableFuture<Void> waits =
+        begin(device -> {
+          late[0] = Thread.currentThread();
+          Void _ =
+              lease.run(() -> {
+                change.make(device);
+                return null;
+              });
+        });
+    Awaitility.await().until(() -> late[0] != null && late[0].getState() == Thread.State.WAITING);
+    valid.set(false);
+    CompletableFuture<Void> newer = begin(device -> device.write(BLOCK, filled(3, BLOCK)));
+    go.countDown();
+
+    first.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+    newer.get(GiveUp.SECONDS, TimeUnit.SECONDS);
+    assertThatThrownBy(() -> waits.get(GiveUp.SECONDS, TimeUnit.SECONDS))
+        .rootCause()
+        .isInstanceOf(ClientLease.OverException.class);
+    assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(3, BLOCK));
+    assertThat(ArrayRig.read(mirror, 0, BLOCK)).isEqualTo(bytes(2, BLOCK));
+    assertEqualData(disks.get(0), disks.get(1));
+  }
+
+  private CompletableFuture<Void> begin(Change change) {
+    return CompletableFuture.runAsync(
+        () -> {
+          try {
+            change.make(mirror.device());
+          } catch (IOException e) {
+            throw new IllegalStateException(e);
+          }
+        },
+        task -> Thread.ofPlatform().start(task));
+  }
+
+  @ParameterizedTest
+  @MethodSource("changes")
+  void whoCountsOnItHasItDone(Change change) throws Exception {
+    Void _ =
+        lease.run(() -> {
+          change.make(mirror.device());
+          return null;
+        });
+    assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isNotEqualTo(bytes(1, BLOCK));
+  }
+
+  /** It is asked with the range held, so that nobody gets in between. */
+  @Test
+  void aStartedWriteIsAskedTooWhenItHasItsRange() throws Exception {
+    Batch batch = Batch.withoutFiles();
+    var ended = new LinkedBlockingQueue<Transfer.Outcome>();
+    Transfer other = Transfer.write(false, ended::add);
+    var late =
+        new Transfer.Write(false) {
+          private boolean othersWait;
+
+          @Override
+          public boolean mayBegin() {
+            othersWait = !mirror.device().start(batch, BLOCK, filled(3, BLOCK), other);
+            return false;
+          }
+
+          @Override
+          public void ended(Outcome outcome) {
+            throw new AssertionError("it was never started");
+          }
+        };
+    assertThat(mirror.device().start(batch, BLOCK, filled(2, BLOCK), late)).isFalse();
+    assertThat(late.othersWait).isTrue();
+    batch.submit();
+    assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(1, BLOCK));
+
+    assertThat(mirror.device().start(batch, BLOCK, filled(4, BLOCK), other)).isTrue();
+    batch.submit();
+    assertThat(ended.take()).isEqualTo(Transfer.Outcome.DONE);
+    assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(4, BLOCK));
+  }
+}

@@ -1,0 +1,157 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.ReAddRig;
+import io.mirrorctl.core.array.SharedRig;
+import io.mirrorctl.core.array.TestNode;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.sync.SyncPass;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+
+/** What is copied to a disk that returns, and when its contents are protected instead. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class ReAddContentsTest {
+  private static final int CHUNK = SharedRig.CHUNK;
+  private static final long CHECKPOINT = 8L * CHUNK / 512;
+
+  /** Returns the chunks below the checkpoint that were copied. */
+  private static Set<Long> rebuild(MirrorArray array, long end) throws IOException {
+    Set<Long> chunks = new TreeSet<>();
+    SyncPass pass = array.sync().begin().orElseThrow();
+    for (var next = pass.next(0); next.isPresent(); next = pass.next(next.get().end())) {
+      if (next.get().start() >= end) {
+        pass.checkpoint(end);
+        pass.abort();
+        return chunks;
+      }
+      assertThat(pass.copy(next.get())).isTrue();
+      for (long at = next.get().start();
+          at < Math.min(next.get().end(), CHECKPOINT);
+          at += CHUNK / 512) {
+        chunks.add(at * 512 / CHUNK);
+      }
+    }
+    assertThat(pass.finish()).isTrue();
+    return chunks;
+  }
+
+  private static void write(MirrorArray array, long chunk, int value) throws IOException {
+    array.device().write(chunk * CHUNK, ArrayRig.filled(value, CHUNK), WriteOption.ONLY_DURABLE);
+  }
+
+  /** Leaves the disk failed in the middle of a full rebuild, with a missed write to chunk 3. */
+  private static void interruptFullRebuild(MirrorArray array, SimDisk disk) throws IOException {
+    write(array, 1, 1);
+    write(array, 12, 2);
+    array.clearIdleBits();
+    array.members().fail(disk.name());
+    disk.corrupt(ArrayRig.dataStart(disk), new byte[16 * CHUNK]);
+    DiskPreparation.lacksAll(Candidate.read(disk));
+    array.members().reAdd(disk.name());
+    assertThat(rebuild(array, CHECKPOINT)).hasSize(8);
+    array.members().fail(disk.name());
+    write(array, 3, 3);
+  }
+
+  private static MirrorArray assemble(List<SimDisk> disks) throws IOException {
+    return MirrorArray.assemble(
+        "m", disks, ArrayOptions.DEFAULT, ClusterPort.singleNode(), Env.system());
+  }
+
+  @ParameterizedTest
+  @CsvSource({"INTERNAL, 1", "NONE, 8"})
+  void anInterruptedRebuildResumesIfThereIsABitmap(BitmapKind kind, int copied) throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(kind, 2);
+    try (MirrorArray array = assemble(disks)) {
+      interruptFullRebuild(array, disks.get(1));
+      array.members().reAdd(disks.get(1).name());
+
+      assertThat(ArrayRig.superblock(disks.get(1)).recoveryOffset()).as("for Linux md").isZero();
+      assertThat(rebuild(array, Long.MAX_VALUE)).contains(3L).hasSize(copied);
+      SharedRig.assertEqual(disks);
+    }
+  }
+
+  @Test
+  void anotherNodeResumesTheRebuild() throws Exception {
+    List<SimDisk> disks = SharedRig.clustered(2);
+    try (var cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      cluster.nodes().forEach(node -> node.sync().pause());
+      interruptFullRebuild(one.array(), disks.get(1));
+      one.array().members().reAdd(disks.get(1).name());
+
+      assertThat(rebuild(two.array(), Long.MAX_VALUE)).containsExactly(3L);
+      SharedRig.assertEqual(disks);
+    }
+  }
+
+  @Test
+  void aSnapshotInPlaceOfTheDiskIsNotOverwritten() throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(2);
+    SimDisk disk = disks.get(1);
+    try (MirrorArray array = assemble(disks)) {
+      write(array, 1, 1);
+      byte[] backup = disk.peek(0, (int) disk.sizeBytes());
+      write(array, 2, 2);
+      array.clearIdleBits();
+      disk.inject(SimFault.everything(IoFailure.GONE));
+      write(array, 3, 3);
+      disk.heal();
+      disk.corrupt(0, backup);
+      long writes = disk.count(SimOperation.Kind.WRITE);
+
+      new ReAddRig().start(array);
+
+      SharedRig.awaitThat(
+          "a decision",
+          () ->
+              disk.count(SimOperation.Kind.WRITE) > writes
+                  || array.reAdd().status().stream()
+                      .anyMatch(status -> status.reason().contains("snapshot")));
+      assertThat(disk.count(SimOperation.Kind.WRITE)).as("the disk stays out").isEqualTo(writes);
+    }
+  }
+
+  @Test
+  void noMemberIsFailedWhenAllAreFull() throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(2);
+    try (MirrorArray array = assemble(disks)) {
+      assertThat(array.isOutOfSpace()).isFalse();
+      for (SimDisk disk : disks) {
+        disk.inject(SimFault.writes(ArrayRig.onDisk(disk, 0, CHUNK), IoFailure.NO_SPACE));
+      }
+      assertThatThrownBy(() -> write(array, 0, 1))
+          .isInstanceOfSatisfying(
+              DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE));
+      assertThat(array.isOutOfSpace()).isTrue();
+      disks.forEach(SimDisk::heal);
+      write(array, 0, 1);
+      assertThat(array.status().degraded()).isFalse();
+    }
+  }
+}

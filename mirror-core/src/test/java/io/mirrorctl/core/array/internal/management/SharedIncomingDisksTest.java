@@ -1,0 +1,396 @@
+package io.mirrorctl.core.array.internal.management;
+
+import static io.mirrorctl.core.array.SharedRig.CHUNK;
+import static io.mirrorctl.core.array.SharedRig.assertEqual;
+import static io.mirrorctl.core.array.SharedRig.assertState;
+import static io.mirrorctl.core.array.SharedRig.awaitInSync;
+import static io.mirrorctl.core.array.SharedRig.clustered;
+import static io.mirrorctl.core.array.SharedRig.dieAt;
+import static io.mirrorctl.core.array.SharedRig.filled;
+import static io.mirrorctl.core.array.SharedRig.start;
+import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.assertNotThere;
+import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.disk;
+import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.members;
+import static io.mirrorctl.core.array.internal.peer.SharedDisksTest.superblock;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.NodeDisk;
+import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.SharedRig;
+import io.mirrorctl.core.array.TestNode;
+import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Disks on their way into an array that several nodes use, and what becomes of announcements. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class SharedIncomingDisksTest {
+  private static final int SUPERBLOCK = 4096;
+
+  @Test
+  void aNodeThatDoesNotFindTheDiskMakesTheAddFailAndNothingIsChanged() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      three.blind = true;
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      fresh.corrupt(SUPERBLOCK, filled(0x5a));
+      long events = cluster.superblock(0).events();
+      assertThatThrownBy(() -> one.overwrite(fresh))
+          .isInstanceOfSatisfying(
+              RefusedElsewhere.class, e -> assertThat(e.slot()).isEqualTo(three.slot()));
+      assertNotThere(cluster, fresh);
+      assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
+      assertThat(cluster.superblock(0).events()).isEqualTo(events);
+      three.blind = false;
+      two.overwrite(fresh);
+      assertState(cluster, fresh, MemberState.Spare.class);
+    }
+  }
+
+  @Test
+  void aDiskIsAnnouncedUntilAllHaveFoundItOrPatienceEnds() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      two.blind = true;
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      var asked = new AtomicInteger();
+      one.array()
+          .members()
+          .add(
+              one.way(fresh),
+              false,
+              unseen -> {
+                assertThat(unseen.slot()).isEqualTo(two.slot());
+                assertThat(superblock(fresh)).isInstanceOf(SuperblockRead.Valid.class);
+                one.array().members().fail("disk1"); // does not wait for the add
+                two.blind = asked.incrementAndGet() < 3;
+              });
+      assertThat(asked).hasValue(3);
+      awaitInSync(two);
+      assertState(cluster, fresh, MemberState.InSync.class);
+    }
+  }
+
+  /** Its superblock alone makes no member of a disk, not even where it was left by a death. */
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "asked 1",
+        "asked 2",
+        "held itself",
+        "held 1",
+        "held 2",
+        "committed",
+        "settled 1",
+        "settled 2",
+        "resumed 1",
+        "resumed 2"
+      })
+  void anAdderThatDiesLeavesTheSameDisksOnAllNodes(String step) throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      two.write(0, 4, CHUNK);
+      two.fail(1);
+      two.array().members().remove("disk1");
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      dieAt(cluster, one, step);
+      CompletableFuture<Void> adding = start(() -> one.add(fresh));
+      SharedRig.end(adding);
+      assertThat(one.isDead()).isTrue();
+      cluster.steps((_, _) -> {});
+      cluster.bury(one);
+      two.control().withdraw(); // as is told when a sender dies with a proposal
+      three.control().withdraw();
+      List<String> members = members(two);
+      assertThat(members(three)).isEqualTo(members);
+      three.write((long) CHUNK, 6, CHUNK);
+      if (!members.contains(fresh.name())) {
+        three.add(fresh);
+      } else if (two.state(fresh.name()) instanceof MemberState.Faulty) {
+        two.array().members().remove(fresh.name());
+        ArrayRig.superblock(fresh); // still announced
+        three.add(fresh);
+      }
+      awaitInSync(two);
+      awaitInSync(three);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertThat(two.read(0, CHUNK)).isEqualTo(filled(4));
+      assertEqual(List.of(disks.get(0), fresh));
+    }
+  }
+
+  @Test
+  void oneOfTwoNodesThatAddTheSameDiskGetsIt() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      List<TestNode> nodes = List.of(cluster.join(), cluster.join());
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      List<CompletableFuture<Void>> adding = atOnce(nodes, node -> node.add(fresh));
+      assertThat(adding.stream().filter(CompletableFuture::isCompletedExceptionally).count())
+          .isEqualTo(1);
+      assertState(cluster, fresh, MemberState.Spare.class);
+      assertThat(ArrayRig.superblock(fresh).events()).isEqualTo(cluster.superblock(0).events());
+    }
+  }
+
+  @Test
+  void disksThatTwoNodesAddAtOnceBothComeInWithNumbersOfTheirOwn() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      List<TestNode> nodes = List.of(cluster.join(), cluster.join());
+      List<SimDisk> fresh = new ArrayList<>();
+      for (int i = 0; i < 2; i++) {
+        fresh.add(cluster.bring(disk("fresh" + i)));
+      }
+      List<CompletableFuture<Void>> adding =
+          atOnce(nodes, node -> node.add(fresh.get(nodes.indexOf(node))));
+      adding.forEach(SharedRig::finish);
+      fresh.forEach(disk -> assertState(cluster, disk, MemberState.Spare.class));
+      assertThat(ArrayRig.superblock(fresh.get(0)).devNumber())
+          .isNotEqualTo(ArrayRig.superblock(fresh.get(1)).devNumber());
+    }
+  }
+
+  private interface Act {
+    void on(TestNode node) throws Exception;
+  }
+
+  private static List<CompletableFuture<Void>> atOnce(List<TestNode> nodes, Act act) {
+    var barrier = new CyclicBarrier(nodes.size());
+    List<CompletableFuture<Void>> begun =
+        nodes.stream()
+            .map(node ->
+                start(() -> {
+                  barrier.await();
+                  act.on(node);
+                }))
+            .toList();
+    begun.forEach(SharedRig::end);
+    return begun;
+  }
+
+  /** The announcement of a node that died is nobody's data. */
+  @Test
+  void aDiskThatADeadNodeHadAnnouncedMayBeAdded() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    SimDisk fresh;
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      fresh = cluster.bring(disk("fresh"));
+      dieAt(cluster, one, "asked 1");
+      SharedRig.end(start(() -> one.add(fresh)));
+      cluster.bury(one);
+      two.control().withdraw();
+      assertThat(superblock(fresh))
+          .isInstanceOfSatisfying(
+              SuperblockRead.Valid.class, read -> assertThat(read.superblock().events()).isZero());
+      two.add(fresh);
+      assertState(cluster, fresh, MemberState.Spare.class);
+    }
+  }
+
+  @Test
+  void anAnnouncementOfWhichNothingCameIsInNobodysWay() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      one.fail(1);
+      one.array().members().remove("disk1");
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      three.blind = true;
+      assertThatThrownBy(() ->
+              one.array()
+                  .members()
+                  .add(
+                      one.way(fresh),
+                      false,
+                      unseen -> {
+                        var own = ArrayRig.superblock(fresh); // two hears no Abort
+                        two.control().attach(own.devNumber(), own.deviceUuid(), two.way(fresh));
+                        throw unseen;
+                      }))
+          .isInstanceOf(RefusedElsewhere.class);
+      three.blind = false;
+      three.add(fresh);
+      awaitInSync(two);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertThat(two.isDead()).as(two.causeOfDeath()).isFalse();
+      assertEqual(List.of(disks.get(0), fresh));
+    }
+  }
+
+  @Test
+  void aDiskThatIsOnlyAnnouncedIsNoSpareToWhoComes() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      two.blind = true;
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      fresh.corrupt(SUPERBLOCK, filled(0x5a));
+      assertThatThrownBy(() ->
+              one.array()
+                  .members()
+                  .add(
+                      one.way(fresh),
+                      true,
+                      unseen -> {
+                        try {
+                          TestNode late = cluster.join();
+                          assertThat(late.state(fresh.name()))
+                              .isInstanceOf(MemberState.Faulty.class);
+                          late.write(0, 1, CHUNK);
+                          late.fail(1);
+                        } catch (Exception e) {
+                          throw new AssertionError(e);
+                        }
+                        throw unseen;
+                      }))
+          .isInstanceOf(RefusedElsewhere.class);
+      assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
+      for (TestNode node : List.of(one, two)) {
+        assertThat(node.array().status().degraded()).isTrue();
+      }
+    }
+  }
+
+  /** It has a role by what the other members say, and does not know of it. */
+  @Test
+  void aDiskWhoseAdderDiedBeforeItWasToldHasNotComeInAnywhere() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      two.write(0, 4, CHUNK);
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      NodeDisk way = one.way(fresh);
+      var written = new AtomicInteger();
+      way.hook(operation -> {
+        if (operation.kind() == SimOperation.Kind.WRITE
+            && operation.offset() == SUPERBLOCK
+            && written.incrementAndGet() == 2) {
+          one.die("killed before the disk was told");
+        }
+      });
+      SharedRig.end(start(() -> one.array().members().add(way, false, TestNode.NO_PATIENCE)));
+      assertThat(one.isDead()).isTrue();
+      cluster.bury(one);
+      for (TestNode node : List.of(two, three)) {
+        assertThat(node.array().status().members())
+            .as("on %s", node)
+            .extracting(ArrayStatus.MemberStatus::disk)
+            .containsExactly("disk0", "disk1");
+      }
+      three.add(fresh);
+      assertState(cluster, fresh, MemberState.Spare.class);
+    }
+  }
+
+  @Test
+  void aMemberThatLeftWhileItsReplacementWasAnnouncedIsNotReplaced() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.add(spare);
+      two.blind = true;
+      assertThatThrownBy(() ->
+              one.array()
+                  .members()
+                  .replace(
+                      "disk0",
+                      one.way(fresh),
+                      false,
+                      _ -> {
+                        two.blind = false;
+                        one.array().members().fail("disk0");
+                        one.array().members().remove("disk0");
+                        awaitInSync(one);
+                      }))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("not in the array any more");
+      assertState(cluster, spare, MemberState.InSync.class);
+      assertNotThere(cluster, fresh);
+    }
+  }
+
+  @Test
+  void aDiskThatDoesNotFitOnAnotherNodeIsRefused() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk coarse = new SimDisk("fresh", ArrayRig.DISK_BYTES, 4096);
+      SimDisk fine = cluster.bring(disk("fresh"));
+      one.add(fine);
+      one.array().members().remove("fresh");
+      coarse.corrupt(0, fine.peek(0, 64 << 10));
+      var own = ArrayRig.superblock(coarse);
+      assertThatThrownBy(
+              () -> two.control().attach(own.devNumber(), own.deviceUuid(), two.way(coarse)))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("sectors of 4096");
+    }
+  }
+
+  @Test
+  void whoCameWhileADiskWasAnnouncedHasItLikeTheOthers() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      two.blind = true;
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.array()
+          .members()
+          .add(
+              one.way(fresh),
+              false,
+              _ -> {
+                try {
+                  cluster.join();
+                } catch (Exception e) {
+                  throw new AssertionError(e);
+                }
+                two.blind = false;
+              });
+      assertState(cluster, fresh, MemberState.Spare.class);
+      TestNode late = cluster.nodes().getLast();
+      late.fail(0);
+      awaitInSync(one);
+      awaitInSync(late);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertEqual(List.of(disks.get(1), fresh));
+    }
+  }
+}

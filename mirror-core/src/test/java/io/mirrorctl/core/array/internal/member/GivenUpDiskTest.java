@@ -1,0 +1,149 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Requests that are being started when nobody waits for their disk any more. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class GivenUpDiskTest {
+  private static final int BLOCK = 4096;
+
+  private final SimDisk disk = new SimDisk("disk", 1 << 20);
+  private final Batch batch = Batch.withoutFiles();
+  private final List<Optional<Throwable>> outcomes = new CopyOnWriteArrayList<>();
+
+  /** What a disk does when it is asked to start a transfer. */
+  private interface Start {
+    boolean run(Batch batch, Transfer transfer);
+  }
+
+  private MemberDevice device(Start start) {
+    var starting =
+        new ForwardingDevice(disk) {
+          @Override
+          public boolean start(Batch with, long offset, ByteBuffer buffer, Transfer transfer) {
+            return start.run(with, transfer);
+          }
+        };
+    Env env = Env.system();
+    return new MemberDevice(starting, new DiskWatch(Duration.ofHours(1), false, env), env);
+  }
+
+  private void submitWrite(MemberDevice device) {
+    var bytes = new SentBytes(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
+    device
+        .writing(0, bytes, WriteOption.NONE, () -> {})
+        .submit(batch, false, failure -> outcomes.add(Optional.ofNullable(failure)));
+  }
+
+  /** Submits the batch, and waits until nothing is out any more. */
+  private void finish(MemberDevice device) {
+    batch.submit();
+    while (device.stillOut().isPresent() || outcomes.isEmpty()) {
+      LockSupport.parkNanos(50_000);
+    }
+  }
+
+  /** Told twice, a write would count as done while the other disk still has to do it. */
+  @Test
+  void aRequestThatIsGivenUpWhileItIsSubmittedEndsOnce() {
+    var own = new AtomicReference<MemberDevice>();
+    own.set(
+        device((_, _) -> {
+          own.get().giveUp("planted");
+          return false;
+        }));
+    submitWrite(own.get());
+    finish(own.get());
+    assertThat(outcomes).hasSize(1).allMatch(Optional::isPresent);
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
+  }
+
+  @Test
+  void theSameAtAnyMoment() throws Exception {
+    var together = new CyclicBarrier(2);
+    for (int i = 0; i < 5000; i++) {
+      MemberDevice device = device((_, _) -> false);
+      Thread other =
+          Thread.ofVirtual()
+              .start(() -> {
+                await(together);
+                device.giveUp("planted");
+              });
+      await(together);
+      submitWrite(device);
+      other.join();
+      finish(device);
+      assertThat(outcomes).hasSize(1).allMatch(Optional::isPresent);
+      outcomes.clear();
+    }
+  }
+
+  private static void await(CyclicBarrier barrier) {
+    try {
+      barrier.await();
+    } catch (Exception e) {
+      throw new AssertionError(e);
+    }
+  }
+
+  /** Else the disk would count as silent, and be failed. */
+  @Test
+  void whatCannotBeStartedIsDoneByAThread() {
+    MemberDevice device =
+        device((_, _) -> {
+          throw new IllegalStateException("planted");
+        });
+    submitWrite(device);
+    finish(device);
+    assertThat(outcomes).containsExactly(Optional.empty());
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isEqualTo(1);
+    assertThat(device.isBusy()).isFalse();
+  }
+
+  /** It would reach the disk at any later time. */
+  @Test
+  void whatIsNotYetSubmittedIsNotSent() throws Exception {
+    MemberDevice device =
+        device((with, transfer) -> {
+          with.onSubmit(() -> {
+            if (!transfer.mayBegin()) {
+              transfer.ended(Transfer.Outcome.UNFINISHED);
+            }
+          });
+          return true;
+        });
+    submitWrite(device);
+    device.giveUp("planted");
+    assertThat(outcomes).hasSize(1);
+    assertThat(outcomes.getFirst()).containsInstanceOf(DeviceException.class);
+    assertThat(device.stillOut()).isPresent();
+
+    batch.submit();
+    Awaitility.await().until(() -> device.stillOut().isEmpty());
+    assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
+    assertThat(outcomes).hasSize(1);
+  }
+}

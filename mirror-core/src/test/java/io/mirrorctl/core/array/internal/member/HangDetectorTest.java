@@ -1,0 +1,116 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.util.ArrayDeque;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+
+class HangDetectorTest {
+  private static final long LIMIT = 30;
+  private final HangDetector detector = new HangDetector();
+
+  private HangDetector.Sent send(boolean change) {
+    var request = new HangDetector.Sent(change, Long.MAX_VALUE);
+    detector.sent(request);
+    return request;
+  }
+
+  @Test
+  void aDiskIsSilentWhenSomebodyHasWaitedForAsLongAsTheLimit() {
+    send(true);
+    detector.pass(1000); // most of it had passed before
+    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    detector.pass(29);
+    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    detector.pass(1);
+    assertThat(detector.isSilentFor(LIMIT)).isTrue();
+  }
+
+  @Test
+  void anIdleDiskIsNotSilent() {
+    boolean _ = detector.answered(send(true));
+    detector.pass(1000);
+    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    send(true);
+    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+  }
+
+  /** As one on a frozen file system. */
+  @Test
+  void aDiskThatOnlyReadsIsSilentForWrites() {
+    send(true);
+    for (int i = 0; i < 31; i++) {
+      HangDetector.Sent read = send(false);
+      detector.pass(1);
+      boolean _ = detector.answered(read);
+    }
+    assertThat(detector.isSilentFor(LIMIT)).isTrue();
+  }
+
+  @Test
+  void aBurstThatTakesLongerThanTheLimitIsAnsweredBitByBit() {
+    var queue = new ArrayDeque<HangDetector.Sent>();
+    for (int i = 0; i < 100; i++) {
+      queue.add(send(true));
+    }
+    while (!queue.isEmpty()) {
+      detector.pass(1);
+      assertThat(detector.isSilentFor(LIMIT)).isFalse();
+      boolean _ = detector.answered(queue.remove());
+    }
+  }
+
+  @Test
+  void aRequestThatAllOthersOvertakeIsMissedInTheEnd() {
+    send(true);
+    int passed = 0;
+    while (!detector.isSilentFor(LIMIT)) {
+      HangDetector.Sent other = send(true);
+      detector.pass(1);
+      boolean _ = detector.answered(other);
+      passed++;
+    }
+    assertThat(passed).isEqualTo(LIMIT * HangDetector.OVERTAKEN + 1);
+  }
+
+  @Test
+  void whatNobodyWaitsForCountsForNothingAndIsStillOut() {
+    HangDetector.Sent request = send(true);
+    boolean _ = detector.left(request);
+    detector.pass(1000);
+    assertThat(detector.isSilentFor(LIMIT)).isFalse();
+    assertThat(detector.changes()).isEqualTo(1);
+    boolean _ = detector.answered(request);
+    assertThat(detector.out()).isZero();
+  }
+
+  /** Others read all the while, so time passes. */
+  @Test
+  void theFirstWriteAfterALongTimeIsAtNoMomentTakenForALateOne() throws Exception {
+    var turn = new AtomicInteger();
+    int turns = 1_000;
+    Thread writer =
+        Thread.ofPlatform()
+            .start(() -> {
+              for (int i = 0; i < turns; i++) {
+                while (turn.get() != 2 * i + 1) {
+                  Thread.onSpinWait();
+                }
+                boolean _ = detector.answered(send(true));
+                turn.incrementAndGet();
+              }
+            });
+    int falseAlarms = 0;
+    for (int i = 0; i < turns; i++) {
+      detector.pass(1000);
+      detector.pass(1000);
+      turn.incrementAndGet();
+      while (turn.get() != 2 * i + 2) {
+        falseAlarms += detector.isSilentFor(LIMIT) ? 1 : 0;
+      }
+    }
+    writer.join();
+    assertThat(falseAlarms).isZero();
+  }
+}

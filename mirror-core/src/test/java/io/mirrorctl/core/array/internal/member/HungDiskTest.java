@@ -1,0 +1,353 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static io.mirrorctl.core.array.ArrayRig.assertEqualData;
+import static io.mirrorctl.core.array.ArrayRig.awaitInSync;
+import static io.mirrorctl.core.array.ArrayRig.bytes;
+import static io.mirrorctl.core.array.ArrayRig.createArray;
+import static io.mirrorctl.core.array.ArrayRig.disks;
+import static io.mirrorctl.core.array.ArrayRig.newDisks;
+import static io.mirrorctl.core.array.ArrayRig.read;
+import static io.mirrorctl.core.array.ArrayRig.state;
+import static io.mirrorctl.core.array.ArrayRig.write;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayInternals;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.StuckDisk;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+
+/** Members that neither answer nor fail. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class HungDiskTest {
+  private static final ArrayOptions PATIENT =
+      ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
+
+  /** Long enough for a disk that answers, also where others want the processors. */
+  private static final ArrayOptions HASTY =
+      ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofSeconds(1));
+
+  private final ExecutorService clients = Executors.newCachedThreadPool();
+
+  @AfterEach
+  void endClients() {
+    clients.shutdownNow();
+  }
+
+  private Future<?> writing(LocalMirror mirror, long offset, int fill) {
+    return clients.submit(() -> {
+      write(mirror, offset, fill, 4096);
+      return null;
+    });
+  }
+
+  private static void await(StuckDisk disk) {
+    Awaitility.await().until(() -> disk.stuck() > 0);
+  }
+
+  @Test
+  void failTakesEffectAtOnceAlsoForWritesUnderWay() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+        StuckDisk stuck = StuckDisk.all(disks.get(1))) {
+      Future<?> write = writing(mirror, 0, 1);
+      await(stuck);
+      mirror.array().members().fail("disk1");
+      write.get();
+      write(mirror, 4096, 2, 4096);
+      assertThat(state(mirror, disks.get(1)))
+          .isEqualTo(new MemberState.Faulty("failed by the operator"));
+      assertThat(stuck.stuck()).as("nothing more is sent to it").isEqualTo(1);
+    }
+  }
+
+  /** The array would wait for the other one for ever. */
+  @Test
+  void theDiskThatAnswersIsNotFailedBesideOneThatDoesNot() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+        StuckDisk stuck = StuckDisk.all(disks.get(1))) {
+      Future<?> write = writing(mirror, 0, 1);
+      await(stuck);
+      Awaitility.await()
+          .until(() ->
+              ArrayInternals.of(mirror.array())
+                  .members()
+                  .current()
+                  .inSync()
+                  .getLast()
+                  .member()
+                  .device()
+                  .isSilent());
+      assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("disk1 does not answer")
+          .hasMessageEndingWith("fail %s disk1", mirror.array().name());
+      mirror.array().members().fail("disk1");
+      write.get();
+    }
+  }
+
+  /** Nobody has asked the other one for anything yet. */
+  @ParameterizedTest
+  @EnumSource(names = {"NONE", "INTERNAL"})
+  void norBesideOneThatHangsUnnoticed(BitmapKind kind) throws Exception {
+    List<SimDisk> disks = disks(2);
+    createArray(kind, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+        StuckDisk _ = StuckDisk.all(disks.get(1))) {
+      assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("disk1 does not answer");
+      write(mirror, 0, 1, 4096);
+      assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
+    }
+  }
+
+  /**
+   * It answers until the superblocks are to tell that it is alone. What it was sent then lands late
+   * and tells of an array that never was.
+   */
+  @Test
+  void aDiskThatHangsWhenItIsToGoOnAloneDoesNotBecomeTheLast() throws Exception {
+    List<SimDisk> disks = disks(2);
+    createArray(BitmapKind.NONE, disks);
+    SimDisk late = disks.get(1);
+    long superblock = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+        StuckDisk stuck =
+            new StuckDisk(
+                late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == superblock)) {
+      MemberDevice device =
+          ArrayInternals.of(mirror.array())
+              .members()
+              .current()
+              .inSync()
+              .getLast()
+              .member()
+              .device();
+      Future<?> fail =
+          clients.submit(() -> {
+            mirror.array().members().fail("disk0");
+            return null;
+          });
+      await(stuck);
+      ArrayInternals.of(mirror.array()).silent().judge(device, "no answer");
+      assertThatThrownBy(fail::get).hasMessageContaining("disk0 is the last in-sync member");
+      write(mirror, 0, 1, 4096);
+      assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
+      assertThat(state(mirror, late)).isInstanceOf(MemberState.Faulty.class);
+      stuck.answer();
+      Awaitility.await()
+          .ignoreExceptionsInstanceOf(ArrayException.class)
+          .until(() -> {
+            mirror.array().members().reAdd("disk1");
+            return true;
+          });
+      awaitInSync(mirror);
+      assertEqualData(disks.get(0), late);
+    }
+  }
+
+  /** What it was sent before lands last of all that is written there. */
+  @Test
+  void aDiskDoesNotComeBackBeforeItHasDoneWhatItWasSent() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    SimDisk late = disks.get(1);
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
+      write(mirror, 0, 9, 4096); // its bit is set
+      long data = ArrayRig.dataStart(late);
+      StuckDisk stuck =
+          new StuckDisk(late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() >= data);
+      Future<?> write = writing(mirror, 0, 1);
+      await(stuck);
+      mirror.array().members().fail("disk1");
+      write.get();
+      write(mirror, 0, 2, 4096);
+      assertThatThrownBy(() -> mirror.array().members().reAdd("disk1"))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("1 writes that were sent to it before have not returned");
+      assertThatThrownBy(() -> mirror.array().members().dryRun().reAdd("disk1"))
+          .hasMessageContaining("have not returned");
+      mirror.array().members().remove("disk1");
+      SimDisk back = Awaitility.await().ignoreExceptions().until(late::reopen, _ -> true);
+      assertThatThrownBy(() -> mirror.array().members().reAdd(back))
+          .hasMessageContaining("have not returned");
+      assertThatThrownBy(() -> mirror.array().members().add(back, true))
+          .hasMessageContaining("have not returned");
+      stuck.answer();
+      Awaitility.await()
+          .ignoreExceptionsInstanceOf(ArrayException.class)
+          .until(() -> {
+            mirror.array().members().reAdd(back);
+            return true;
+          });
+      awaitInSync(mirror);
+      assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(2, 4096));
+      assertEqualData(disks.get(0), back);
+    }
+  }
+
+  @Test
+  void theArrayGoesOnWithoutADiskThatDoesNotAnswer() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    try (LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+        StuckDisk stuck = StuckDisk.all(disks.get(0))) {
+      write(mirror, 0, 1, 4096);
+      assertThat(stuck.stuck()).isPositive();
+      assertThat(state(mirror, disks.get(0)))
+          .isEqualTo(new MemberState.Faulty("no answer for 1 s"));
+      assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(1, 4096));
+      mirror.flush();
+    }
+  }
+
+  /** Clients wait for the change. */
+  @Test
+  void aDiskThatStopsAnsweringWhileItComesInIsLetGoOf() throws Exception {
+    SimDisk late = new SimDisk("late", 1 << 20);
+    var looks = new AtomicInteger();
+    try (LocalMirror mirror = ArrayRig.assemble(HASTY, newDisks(2));
+        StuckDisk stuck = StuckDisk.all(late)) {
+      BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
+      MemberChanges.Step step =
+          set -> {
+            if (looks.incrementAndGet() > 1) { // the first time nothing is held
+              incoming.read(0, ByteBuffer.allocate(4096));
+            }
+            return set;
+          };
+      assertThatThrownBy(() -> ArrayInternals.of(mirror.array()).members().change(step))
+          .hasMessageContaining("no answer");
+      assertThat(stuck.stuck()).isEqualTo(1);
+      write(mirror, 0, 1, 4096);
+    }
+  }
+
+  @Test
+  void theLastMemberIsWaitedForButNotByWhoStopsTheArray() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+    mirror.array().members().fail("disk1");
+    StuckDisk stuck = StuckDisk.all(disks.get(0));
+    Future<?> write = writing(mirror, 0, 1);
+    await(stuck);
+    assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
+        .hasMessageContaining("last in-sync member");
+    stuck.answer();
+    write.get();
+    assertThat(state(mirror, disks.get(0))).isInstanceOf(MemberState.InSync.class);
+    try (StuckDisk again = StuckDisk.all(disks.get(0))) {
+      assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
+      assertThat(again.stuck()).isPositive();
+    }
+  }
+
+  private Future<byte[]> reading(LocalMirror mirror, long offset) {
+    return clients.submit(() -> read(mirror, offset, 512));
+  }
+
+  @Test
+  void readsGoToAnotherDiskAndNewOnesAtOnceUntilTheOldOneAnswers() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
+      SimDisk late = ArrayRig.readerOf(mirror, disks, 0);
+      StuckDisk stuck = new StuckDisk(late, o -> o.kind() == SimOperation.Kind.READ);
+      for (long at = 0; at < mirror.sizeBytes(); at += 1 << 20) {
+        assertThat(read(mirror, at, 512)).isEqualTo(bytes(0, 512));
+      }
+      assertThat(stuck.stuck()).isEqualTo(1);
+      assertThat(state(mirror, late)).isInstanceOf(MemberState.InSync.class);
+      stuck.answer();
+      Awaitility.await()
+          .until(() -> {
+            late.clearLog();
+            for (long at = 0; at < mirror.sizeBytes(); at += 1 << 20) {
+              read(mirror, at, 512);
+            }
+            return late.count(SimOperation.Kind.READ) > 0;
+          });
+    }
+  }
+
+  /** One disk has what is written, and the one that everybody reads there has not. */
+  @Test
+  void aReadDoesNotGoWhereAWriteIsUnderWay() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    long data = ArrayRig.dataStart(disks.get(0));
+    try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
+        StuckDisk stuck = new StuckDisk(disks.get(0), o -> o.offset() >= data)) {
+      Future<?> write = writing(mirror, 0, 1);
+      await(stuck);
+      Awaitility.await().until(() -> disks.get(1).peek(data, 1)[0] == 1);
+      Future<byte[]> there = reading(mirror, 0);
+      Awaitility.await().until(() -> stuck.stuck() == 2);
+      for (long at = 1 << 20; at < mirror.sizeBytes(); at += 1 << 20) {
+        assertThat(read(mirror, at, 512)).isEqualTo(bytes(0, 512));
+      }
+      assertThat(there.isDone()).isFalse();
+      mirror.array().members().fail("disk0");
+      assertThat(there.get()).isEqualTo(bytes(1, 512));
+      write.get();
+    }
+  }
+
+  /** Its clock jumps by an hour each time somebody looks. */
+  @Test
+  void aMachineThatSleptDoesNotFailItsDisks() throws Exception {
+    List<SimDisk> disks = newDisks(2);
+    Env system = Env.system();
+    var hours = new AtomicLong();
+    Env env =
+        new Env(
+            new Ticker() {
+              @Override
+              public long read() {
+                return Duration.ofHours(hours.incrementAndGet()).toNanos();
+              }
+            },
+            system.wallClock(),
+            system.random(),
+            system.io(),
+            system.timer());
+    ArrayOptions options = ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofSeconds(30));
+    try (LocalMirror mirror = LocalMirror.assemble("test", disks, options, env)) {
+      StuckDisk stuck = StuckDisk.all(disks.get(1));
+      Future<?> write = writing(mirror, 0, 1);
+      await(stuck);
+      long before = hours.get();
+      Awaitility.await().until(() -> hours.get() > before + 10);
+      stuck.answer();
+      write.get();
+      assertThat(state(mirror, disks.get(1))).isInstanceOf(MemberState.InSync.class);
+    }
+  }
+}

@@ -1,0 +1,39 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.internal.member.DiskWatch.ReadTimes;
+import java.util.SplittableRandom;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Test;
+
+class ReadTimesTest {
+  private static final long MILLI = TimeUnit.MILLISECONDS.toNanos(1);
+  private final ReadTimes times = new ReadTimes();
+
+  private void reads(long shortest, long longest) {
+    var random = new SplittableRandom(1);
+    for (int i = 0; i < 20_000; i++) {
+      times.took(random.nextLong(shortest, longest));
+    }
+  }
+
+  @Test
+  void whatIsLateFollowsFromWhatIsUsual() {
+    reads(20 * MILLI, 100 * MILLI);
+    assertThat(times.late(0)).isBetween(600 * MILLI, 1000 * MILLI);
+  }
+
+  @Test
+  void aHiccupOfAQuickDiskIsNotLateAndASlowDiskIsNotWaitedForForEver() {
+    reads(MILLI / 100, MILLI);
+    assertThat(times.late(0)).isBetween(190 * MILLI, 200 * MILLI);
+    reads(1000 * MILLI, 9000 * MILLI);
+    assertThat(times.late(0)).isBetween(1900 * MILLI, 2000 * MILLI);
+  }
+
+  @Test
+  void aLongReadHasMoreTime() {
+    assertThat(times.late(32 << 20)).isGreaterThan(times.late(0) + 8000 * MILLI);
+  }
+}

@@ -1,0 +1,293 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import static io.mirrorctl.core.array.SharedRig.CHUNK;
+import static io.mirrorctl.core.array.SharedRig.assertEqual;
+import static io.mirrorctl.core.array.SharedRig.assertState;
+import static io.mirrorctl.core.array.SharedRig.awaitInSync;
+import static io.mirrorctl.core.array.SharedRig.clustered;
+import static io.mirrorctl.core.array.SharedRig.dieAt;
+import static io.mirrorctl.core.array.SharedRig.end;
+import static io.mirrorctl.core.array.SharedRig.finish;
+import static io.mirrorctl.core.array.SharedRig.start;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.NextBitmap;
+import io.mirrorctl.core.array.TestNode;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Members that fail, until all nodes go by that; what fails meanwhile divides no disks. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class LeavingMembersTest {
+  private static final int SUPERBLOCK = 4096;
+
+  /** Its superblock says that the other one was leaving, which then stayed. */
+  @Test
+  void aDiskThatFailedWhileTheOtherOneWasToBeFailedCanComeBack() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      SimDisk second = disks.get(1);
+      one.disk(1)
+          .hook(operation -> {
+            if (operation.kind() == SimOperation.Kind.WRITE && operation.offset() == SUPERBLOCK) {
+              second.inject(SimFault.flushes(IoFailure.OTHER)); // it has what it was sent
+            }
+          });
+      assertThatThrownBy(() -> one.fail(0)).isInstanceOf(ArrayException.class);
+      assertState(cluster, second, MemberState.Faulty.class);
+      assertThat(ArrayRig.superblock(second).isLeaving(0)).isTrue();
+      one.disk(1).hook(_ -> {});
+      second.heal();
+      one.write(0, 1, CHUNK);
+      one.reAdd(1);
+      awaitInSync(one);
+      assertEqual(disks);
+    }
+  }
+
+  /**
+   * The first disk is failed, and before anybody goes by that the second one is lost with the node.
+   */
+  @Test
+  void aChangeThatNobodyWentOnByDoesNotDivideTheDisks() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    SimDisk second = disks.get(1);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      cluster.steps((sender, at) -> {
+        if (sender == one && at.equals("committed")) {
+          second.inject(SimFault.everything(IoFailure.OTHER));
+          one.die("killed");
+        }
+      });
+      end(start(() -> one.fail(0)));
+      cluster.steps((_, _) -> {});
+      cluster.bury(one);
+      two.write(0, 1, CHUNK);
+      assertState(cluster, second, MemberState.Faulty.class);
+      assertThat(ArrayRig.superblock(disks.get(0)).roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
+
+      second.heal();
+      TestNode three = cluster.join(); // finds both disks
+      three.reAdd(1);
+      awaitInSync(three);
+      assertEqual(disks);
+    }
+  }
+
+  /** Who settles that dies as well, before the third node goes by it, and with the same disk. */
+  @Test
+  void aChangeThatOnlyTheDeadWentOnByDoesNotDivideTheDisks() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    SimDisk second = disks.get(1);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      dieAt(cluster, one, "committed");
+      end(start(() -> one.fail(0)));
+      cluster.steps((_, _) -> {});
+      var _ = two.control().agree(Set.of());
+      second.inject(SimFault.everything(IoFailure.OTHER));
+      two.die("killed");
+      cluster.bury(one);
+      cluster.bury(two);
+      three.write(0, 1, CHUNK);
+      assertState(cluster, second, MemberState.Faulty.class);
+
+      second.heal();
+      TestNode four = cluster.join(); // finds both disks
+      four.reAdd(1);
+      awaitInSync(four);
+      assertEqual(disks);
+    }
+  }
+
+  /** What that node has sent there could come over newer data. */
+  @Test
+  void aMemberThatHasFailedOnALivingNodeDoesNotSurviveADeath() throws Exception {
+    List<SimDisk> disks = clustered(3);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      dieAt(cluster, one, "held itself");
+      end(start(() -> one.fail(0)));
+      cluster.steps((_, _) -> {});
+      var _ = two.control().hold(Set.of(), false);
+      var _ = two.control().agree(Set.of(1));
+      two.control().resume();
+      assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
+      assertThat(two.state(0)).isInstanceOf(MemberState.InSync.class);
+      cluster.bury(one);
+    }
+  }
+
+  /** It has the highest events, as the change took two attempts. */
+  @Test
+  void aDiskWithAChangeThatNobodyWentOnByIsNotTakenForOneThatHasAll() throws Exception {
+    List<SimDisk> disks = clustered(3);
+    SimDisk second = disks.get(1);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      cluster.steps((_, at) -> {
+        if (at.equals("held itself")) {
+          second.inject(SimFault.everything(IoFailure.OTHER));
+        } else if (at.equals("committed")) {
+          one.die("killed");
+        }
+      });
+      end(start(() -> one.fail(0)));
+    }
+    second.heal();
+    List<SimDisk> others = disks.subList(0, 2);
+    try (DiskSharers cluster = new DiskSharers(others)) {
+      TestNode two = cluster.join(); // an operator wants it to run without the third disk
+      two.write(0, 1, CHUNK);
+      two.die("killed");
+    }
+    assertThat(ArrayRig.superblock(second).events())
+        .isLessThan(ArrayRig.superblock(disks.get(2)).events());
+    assertThatThrownBy(() -> ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks))
+        .isInstanceOf(ArrayException.class)
+        .hasMessageContaining("each went on without the other");
+  }
+
+  /** Its events rose with each attempt, and who makes the change that counts cannot read it. */
+  @Test
+  void nobodyGoesByADiskThatTellsOfAttemptsInVain() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    SimDisk first = disks.getFirst();
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      TestNode four = cluster.join();
+      dieAt(cluster, one, "committed");
+      end(start(() -> one.fail(1)));
+      cluster.steps((_, _) -> {});
+      for (int attempt = 0; attempt < 5; attempt++) { // of as many nodes that died
+        var _ = two.control().agree(Set.of());
+      }
+      two.die("killed");
+      first.inject(SimFault.everything(IoFailure.OTHER));
+      four.disk(0).hook(_ -> first.heal());
+      cluster.bury(one);
+      cluster.bury(two);
+      assertThat(four.state(0)).isInstanceOf(MemberState.Faulty.class);
+      three.write(0, 1, CHUNK);
+      assertThat(four.read(0, CHUNK)).containsOnly(1);
+    }
+  }
+
+  /** It may hang, and all I/O is held meanwhile. */
+  @Test
+  void noNodeReadsADiskThatAnotherOneIsFailing() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      TestNode two = cluster.joinIdle();
+      List<SimOperation> asked = new CopyOnWriteArrayList<>();
+      cluster.steps((_, at) -> {
+        if (at.equals("committed")) {
+          two.disk(0).hook(asked::add);
+        }
+      });
+      one.fail(0);
+      assertThat(two.state(0)).isInstanceOf(MemberState.Faulty.class);
+      assertThat(asked).isEmpty();
+    }
+  }
+
+  /** It has no word for who is leaving. */
+  @Test
+  void aMemberThatFailsWhenTheArrayLosesItsBitmapIsOutAtOnce() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      one.array().changeBitmapAtStop(NextBitmap.NONE);
+      cluster.steps((_, at) -> {
+        if (at.equals("held itself")) {
+          disks.get(1).inject(SimFault.everything(IoFailure.OTHER));
+        }
+      });
+      cluster.leave(one);
+    }
+    Superblock left = ArrayRig.superblock(disks.getFirst());
+    assertThat(left.has(Feature.CLUSTERED)).isFalse();
+    assertThat(left.roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
+  }
+
+  /** Until then they could go on with the disk that missed a write. */
+  @Test
+  void aLossCountsAsRecordedWhenAllNodesGoByIt() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      TestNode two = cluster.joinIdle();
+      List<CompletableFuture<Void>> waiting = new ArrayList<>();
+      List<Boolean> early = new ArrayList<>();
+      cluster.steps((_, at) -> {
+        if (at.equals("committed")) {
+          waiting.add(
+              start(() -> {
+                var _ = one.array().sync().begin();
+              }));
+        } else if (at.equals("concluded")) {
+          Uninterruptibles.sleepUninterruptibly(Duration.ofMillis(200));
+          early.add(waiting.getFirst().isDone());
+        }
+      });
+      disks.getFirst().inject(SimFault.everything(IoFailure.OTHER));
+      one.write(0, 1, CHUNK);
+      finish(waiting.getFirst());
+      assertThat(early).containsExactly(false);
+      assertThat(two.read(0, CHUNK)).containsOnly(1);
+    }
+  }
+
+  /** Until all nodes go by it, a change starts no array without those that it takes out. */
+  @Test
+  void whoWasLeavingIsMissedWhenAllNodesDieBeforeTheyGoByIt() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      dieAt(cluster, one, "committed");
+      end(start(() -> one.fail(0)));
+    }
+    Superblock left = ArrayRig.superblock(disks.get(1));
+    assertThat(left.isLeaving(0)).isTrue();
+    assertThat(left.roleOf(0)).isZero();
+    assertThat(left.settled().roleOf(0)).isEqualTo(Superblock.ROLE_FAULTY);
+    assertThatThrownBy(() -> ArrayRig.assemble(List.of(disks.get(1))))
+        .isInstanceOf(ArrayException.class)
+        .hasMessageContaining("1 of 2 members are missing");
+    try (var both =
+        ArrayRig.assemble(
+            ArrayOptions.DEFAULT.withForce(true), List.of(disks.get(0), disks.get(1).reopen()))) {
+      assertThat(both.array().status().members())
+          .allMatch(member -> member.state() instanceof MemberState.InSync);
+    }
+  }
+}

@@ -1,0 +1,566 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import static io.mirrorctl.core.array.SharedRig.CHUNK;
+import static io.mirrorctl.core.array.SharedRig.assertClean;
+import static io.mirrorctl.core.array.SharedRig.assertEqual;
+import static io.mirrorctl.core.array.SharedRig.assertState;
+import static io.mirrorctl.core.array.SharedRig.awaitInSync;
+import static io.mirrorctl.core.array.SharedRig.awaitThat;
+import static io.mirrorctl.core.array.SharedRig.clustered;
+import static io.mirrorctl.core.array.SharedRig.filled;
+import static io.mirrorctl.core.array.SharedRig.finish;
+import static io.mirrorctl.core.array.SharedRig.start;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayInternals;
+import io.mirrorctl.core.array.ArrayRig;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.DiskImage;
+import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.NodeDisk;
+import io.mirrorctl.core.array.SharedRig;
+import io.mirrorctl.core.array.TestNode;
+import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+
+/** Disks that come into an array that several nodes use, and leave it. */
+@Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+public class SharedDisksTest {
+  public static SimDisk disk(String name) {
+    return new SimDisk(name, ArrayRig.DISK_BYTES);
+  }
+
+  public static void assertNotThere(DiskSharers cluster, SimDisk disk) {
+    for (TestNode node : cluster.nodes()) {
+      assertThat(node.array().status().members())
+          .as("on %s", node)
+          .noneMatch(member -> member.disk().equals(disk.name()));
+    }
+  }
+
+  private static SectorRange dataArea(SimDisk disk) throws IOException {
+    return ArrayRig.onDisk(disk, 0, ArrayRig.DISK_BYTES);
+  }
+
+  public static SuperblockRead superblock(SimDisk disk) throws IOException {
+    return MemberMetadata.read(disk).superblock();
+  }
+
+  @Test
+  void aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode writer = cluster.join();
+      NodeDisk way = cluster.join().disk(1);
+      writer.write(0, 1, CHUNK);
+      SimDisk snapshot = DiskImage.of(disks.get(1)).disk("snapshot", ArrayRig.DISK_BYTES);
+      way.meets(snapshot);
+      writer.write(0, 2, CHUNK);
+      ArrayInternals.of(writer.array()).bitmap().sweep();
+      assertThatThrownBy(() -> way.meets(snapshot))
+          .hasMessageContaining("an older state of itself");
+      way.meets(disks.get(1));
+    }
+  }
+
+  @Test
+  void aCopyIsKnownByWhatOthersWriteElsewhere() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode writer = cluster.join();
+      TestNode other = cluster.join();
+      writer.write(0, 1, CHUNK);
+      SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
+      other.disk(1).leadsTo(copy);
+      Leg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
+      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE);
+      writer.write(0, 2, CHUNK);
+      ArrayInternals.of(writer.array()).bitmap().sweep();
+      ArrayInternals.of(other.array())
+          .expected()
+          .check(leg, ExpectedDisks.Look.PATIENT); // the writer may be losing its path
+      assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
+      assertThatThrownBy(() ->
+              ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE))
+          .hasMessageContaining("older state");
+      awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
+      assertThat(other.read(0, CHUNK)).isEqualTo(filled(2));
+    }
+  }
+
+  @Test
+  void aNewDiskTakesAVacantRoleOnAllNodesAndIsFilled() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 1, CHUNK);
+      two.write(3L * CHUNK, 2, CHUNK);
+      one.fail(0);
+      one.array().members().remove("disk0");
+      assertNotThere(cluster, disks.get(0));
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      two.add(fresh);
+      for (int chunk = 5; chunk < 30; chunk++) {
+        (chunk % 2 == 0 ? one : two).write((long) chunk * CHUNK, chunk, CHUNK);
+      }
+      awaitInSync(one);
+      awaitInSync(two);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertThat(one.read(0, CHUNK)).isEqualTo(filled(1));
+      assertEqual(List.of(disks.get(1), fresh));
+    }
+  }
+
+  @Test
+  void aDiskBeyondTheRolesIsASpareOnAllNodesAndTakesTheNextThatIsVacant() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.add(fresh);
+      assertState(cluster, fresh, MemberState.Spare.class);
+      two.write(0, 9, CHUNK);
+      two.fail(1);
+      awaitInSync(one);
+      awaitInSync(two);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertEqual(List.of(disks.get(0), fresh));
+      TestNode three = cluster.join();
+      assertThat(three.state(fresh.name())).isInstanceOf(MemberState.InSync.class);
+    }
+  }
+
+  /** So who waits for the array sees the new disk filled. */
+  @Test
+  void anArrayIsNotIdleBeforeANewDiskHasTakenTheVacantRole() throws Exception {
+    try (DiskSharers cluster = new DiskSharers(clustered(2))) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      two.fail(1);
+      SimDisk fresh = cluster.bring(disk("fresh"));
+
+      one.add(fresh);
+
+      awaitThat("nothing is left to do", () -> one.sync().isIdle());
+      assertThat(one.state(fresh.name())).isInstanceOf(MemberState.InSync.class);
+    }
+  }
+
+  @Test
+  void aSpareThatOneNodeRefusesTakesARoleWhenThatNodeIsGone() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      TestNode three = cluster.join();
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.add(fresh);
+      three.disk(2).breaks(IoFailure.MEDIUM);
+      one.fail(1);
+      assertState(cluster, fresh, MemberState.Spare.class);
+      cluster.kill(three);
+      awaitThat("the spare is used", () -> two.state(fresh.name()) instanceof MemberState.InSync);
+      awaitInSync(one);
+      assertEqual(List.of(disks.get(0), fresh));
+    }
+  }
+
+  /** Linux refuses to make such an array, and reads it. */
+  @Test
+  void aWriteMostlyMemberIsReadByNoNodeWhileAnotherCanBe() throws Exception {
+    List<SimDisk> disks = ArrayRig.disks(2);
+    ArrayRig.createArray(BitmapKind.CLUSTERED, true, disks, List.of(disks.get(0)));
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 3, 4 * CHUNK);
+      disks.get(0).clearLog();
+      for (int chunk = 0; chunk < 100; chunk++) {
+        (chunk % 2 == 0 ? one : two).read((long) chunk * CHUNK, CHUNK);
+      }
+      assertThat(disks.get(0).count(SimOperation.Kind.READ)).isZero();
+      one.fail(1);
+      assertThat(two.read(0, CHUNK)).isEqualTo(filled(3));
+    }
+  }
+
+  public static List<String> members(TestNode node) {
+    return node.array().status().members().stream()
+        .filter(member -> !(member.state() instanceof MemberState.Faulty))
+        .map(ArrayStatus.MemberStatus::disk)
+        .sorted()
+        .toList();
+  }
+
+  /** By then it has marked for copying what the disk had in flight. */
+  @Test
+  void aNodeThatComesTooLateToTakeADiskBackHasNothingLeftToCopy() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 1, CHUNK);
+      two.write(2L * CHUNK, 2, CHUNK);
+      one.fail(1);
+      int looked = 10 + DiskSharers.SLOTS; // for what it holds, and whose it is
+      var reads = new AtomicInteger();
+      two.disk(1)
+          .hook(operation -> {
+            if (operation.kind() == SimOperation.Kind.READ && reads.getAndIncrement() == looked) {
+              finish(start(() -> one.reAdd(1)));
+              awaitInSync(one);
+            }
+          });
+      assertThatThrownBy(() -> two.reAdd(1)).hasMessageContaining("taken meanwhile");
+      awaitInSync(two);
+    }
+  }
+
+  /** Trap T9: of all slots, and not only of who takes the disk back. */
+  @Test
+  void aDiskThatWasRemovedComesBackWithWhatAnyNodeWroteMeanwhile() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 1, CHUNK);
+      one.fail(1);
+      one.array().members().remove("disk1");
+      one.write(2L * CHUNK, 2, CHUNK);
+      two.write(4L * CHUNK, 3, CHUNK);
+      var copied = new AtomicInteger();
+      var data = dataArea(disks.get(0));
+      disks
+          .get(1)
+          .hook(operation -> {
+            if (operation.changes(data)) {
+              copied.addAndGet((int) operation.length());
+            }
+          });
+      two.array().members().reAdd(two.way(disks.get(1)), TestNode.NO_PATIENCE);
+      awaitInSync(one);
+      awaitInSync(two);
+      assertState(cluster, disks.get(1), MemberState.InSync.class);
+      assertEqual(disks);
+      assertThat(copied.get())
+          .as("bytes written to it")
+          .isBetween(2 * CHUNK, (int) ArrayRig.DISK_BYTES / 4);
+      assertClean(cluster, disks);
+    }
+  }
+
+  @Test
+  void aSpareIsRemovedOnAllNodesAndItsNumberMayBeGivenAgain() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      SimDisk other = cluster.bring(disk("other"));
+      one.add(fresh);
+      two.array().members().remove(fresh.name());
+      assertNotThere(cluster, fresh);
+      two.add(other);
+      assertState(cluster, other, MemberState.Spare.class);
+      one.fail(0);
+      awaitInSync(one);
+      awaitInSync(two);
+      assertEqual(List.of(disks.get(1), other));
+    }
+  }
+
+  /** Its disk goes on telling that it is one. */
+  @Test
+  void aRemovedSpareIsNoneForANodeThatComesBeforeOrAfterTheNextChange() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk spare = cluster.bring(disk("spare"));
+      one.add(spare);
+      two.array().members().remove(spare.name());
+      TestNode three = cluster.join();
+      assertThat(three.state(spare.name())).isInstanceOf(MemberState.Faulty.class);
+      three.fail(1);
+      assertThat(three.array().status().degraded()).isTrue();
+      TestNode four = cluster.join();
+      assertThat(four.state(spare.name())).isInstanceOf(MemberState.Faulty.class);
+      one.array().members().add(one.way(spare), true, TestNode.NO_PATIENCE);
+      awaitInSync(one);
+      awaitInSync(four);
+      assertState(cluster, spare, MemberState.InSync.class);
+    }
+  }
+
+  @Test
+  void aMemberInUseIsNotRemoved() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      cluster.join();
+      assertThatThrownBy(() -> one.array().members().remove("disk1"))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("fail it first");
+      assertState(cluster, disks.get(1), MemberState.InSync.class);
+    }
+  }
+
+  @Test
+  void aMemberIsReplacedWhileItStaysInUse() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 1, CHUNK);
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      two.array().members().replace("disk0", two.way(fresh), false, TestNode.NO_PATIENCE);
+      two.write((long) CHUNK, 2, CHUNK);
+      awaitThat(
+          "the new one has taken over",
+          () ->
+              one.state(fresh.name()) instanceof MemberState.InSync
+                  && two.state(fresh.name()) instanceof MemberState.InSync);
+      assertThat(one.state("disk0")).isNotInstanceOf(MemberState.InSync.class);
+      one.write(2L * CHUNK, 3, CHUNK);
+      assertEqual(List.of(disks.get(1), fresh));
+    }
+  }
+
+  @Test
+  void anArrayGetsMoreMembersWithADiskThatAllNodesHave() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.add(fresh);
+      two.array().members().growMembers(3);
+      awaitInSync(one);
+      awaitInSync(two);
+      for (TestNode node : cluster.nodes()) {
+        assertThat(node.array().status().raidDisks()).isEqualTo(3);
+      }
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertEqual(List.of(disks.get(0), disks.get(1), fresh));
+      assertThat(cluster.superblock(0).raidDisks()).isEqualTo(3);
+    }
+  }
+
+  /** The number of a spare that was let go of is another disk's now. */
+  @Test
+  void aRemovedSpareDoesNotTakeTheRoleThatItsNumberHasNow() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      SimDisk spare = cluster.bring(disk("spare"));
+      SimDisk other = cluster.bring(disk("other"));
+      one.add(spare);
+      one.array().members().remove(spare.name());
+      one.array().members().replace("disk1", one.way(other), false, TestNode.NO_PATIENCE);
+      awaitThat("replaced", () -> one.state(other.name()) instanceof MemberState.InSync);
+      one.array().members().remove("disk1");
+      int number = ArrayRig.superblock(other).devNumber(); // as Linux would have given it
+      ArrayRig.rewrite(spare, s -> s.devNumber(number));
+      TestNode blind = new TestNode(cluster, 3, List.of(disks.get(0), disks.get(1), spare));
+      assertThatThrownBy(blind::assemble)
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContaining("role 1");
+    }
+  }
+
+  /** Trap T9: what a dead node cleared is known only in the slot that is taken over. */
+  @Test
+  void whatADeadNodeHadClearedIsCopiedToADiskThatComesBack() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      SimDisk spare = cluster.bring(disk("spare"));
+      one.add(spare);
+      one.fail(1);
+      one.array().members().remove("disk1");
+      awaitInSync(one);
+      one.write(2L * CHUNK, 7, CHUNK);
+      one.array().clearIdleBits();
+      assertThat(cluster.slot(0, one.slot()).dirtyRanges()).isEmpty();
+      cluster.kill(one);
+      two.array().members().fail(spare.name());
+      two.array().members().reAdd(two.way(disks.get(1)), TestNode.NO_PATIENCE);
+      awaitInSync(two);
+      assertEqual(disks);
+    }
+  }
+
+  @Test
+  void aSpareThatOneNodeDoesNotHaveIsInTheWayOfNothingElse() throws Exception {
+    List<SimDisk> disks = clustered(3);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      SimDisk spare = disk("spare");
+      cluster.bring(spare);
+      one.add(spare);
+      cluster.hide(spare);
+      TestNode two = cluster.join();
+      two.blind = true;
+      one.fail(0);
+      one.array().members().remove("disk0");
+      two.fail(1);
+      assertThat(one.state("disk1")).isInstanceOf(MemberState.Faulty.class);
+      two.write(0, 5, CHUNK);
+      assertThat(one.state(spare.name())).isInstanceOf(MemberState.Spare.class);
+      two.blind = false;
+      cluster.bring(spare);
+      one.array().members().growMembers(3); // a change, after which all look for spares
+      awaitThat(
+          "filled",
+          () ->
+              one.state(spare.name()) instanceof MemberState.InSync
+                  && two.state(spare.name()) instanceof MemberState.InSync);
+      assertEqual(List.of(disks.get(2), spare));
+    }
+  }
+
+  /**
+   * A13: the number of members is changed while another node resyncs. A15: adding a disk during a
+   * recovery deadlocks.
+   */
+  @Test
+  void disksComeInAndTheArrayGetsMoreMembersWhileAnotherNodeFillsOne() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      one.write(0, 1, CHUNK);
+      one.fail(0);
+      one.array().members().remove("disk0");
+      SimDisk first = cluster.bring(disk("first"));
+      SimDisk second = cluster.bring(disk("second"));
+      var data = dataArea(disks.get(1));
+      var filling = new CountDownLatch(1);
+      var goOn = new CountDownLatch(1);
+      first.hook(operation -> {
+        if (operation.changes(data)) {
+          filling.countDown();
+          SharedRig.awaitUninterruptibly(goOn);
+        }
+      });
+      one.add(first);
+      filling.await();
+      CompletableFuture<Void> adding =
+          start(() -> {
+            two.add(second);
+            two.array().members().growMembers(3);
+          });
+      SharedRig.assertWaits(adding); // for the write that is under way, and for nothing else
+      goOn.countDown();
+      SharedRig.finish(adding);
+      awaitInSync(one);
+      awaitInSync(two);
+      assertState(cluster, first, MemberState.InSync.class);
+      assertState(cluster, second, MemberState.InSync.class);
+      assertEqual(List.of(disks.get(1), first, second));
+    }
+  }
+
+  /** Else the slot would be nowhere when it is taken over, or when the array is assembled anew. */
+  @Test
+  void aDiskThatComesInWhileANodeLeavesHasTheSlotOfThatNode() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.joinIdle();
+      one.fail(0);
+      one.array().members().remove("disk0");
+      one.write(5L * CHUNK, 3, CHUNK);
+      one.deaf = true;
+      one.array().close();
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      two.add(fresh);
+      awaitThat("it receives", () -> two.state(fresh.name()).receives());
+      var slot = Candidate.read(fresh).metadata().readSlot(fresh, one.slot());
+      assertThat(slot.dirtyRanges()).isEqualTo(cluster.slot(1, one.slot()).dirtyRanges());
+      assertThat(slot.dirtyRanges()).isNotEmpty();
+    }
+  }
+
+  @Test
+  void aNodeThatStopsGivesNoSpareARole() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.joinIdle();
+      SimDisk spare = cluster.bring(disk("spare"));
+      one.add(spare);
+      cluster.hide(spare);
+      TestNode two = cluster.joinIdle();
+      two.blind = true;
+      one.fail(0); // whose role the spare does not get, as the other node does not find it
+      cluster.leave(two);
+      cluster.leave(one);
+      int number = ArrayRig.superblock(spare).devNumber();
+      assertThat(cluster.superblock(1).roleOf(number)).isEqualTo(Superblock.ROLE_SPARE);
+      assertThat(cluster.superblock(1).roleOf(1)).isEqualTo(1);
+    }
+  }
+
+  @Test
+  void aDeadDiskIsRemovedAlsoWhereItCannotBeRead() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      TestNode two = cluster.join();
+      two.disk(1).breaks(IoFailure.GONE);
+      one.fail(1);
+      one.array().members().remove("disk1");
+      assertNotThere(cluster, disks.get(1));
+      two.write(0, 1, CHUNK);
+      assertThat(cluster.superblock(0).roleOf(1)).isEqualTo(Superblock.ROLE_SPARE);
+    }
+  }
+
+  /** What is said of a number is said of the disk that has it now. */
+  @Test
+  void aStaleDiskWhoseNumberIsAnothersIsNoMemberToWhoComesWithIt() throws Exception {
+    List<SimDisk> disks = clustered(2);
+    try (DiskSharers cluster = new DiskSharers(disks)) {
+      TestNode one = cluster.join();
+      one.write(0, 1, CHUNK);
+      one.fail(1);
+      one.array().members().remove("disk1");
+      SimDisk fresh = cluster.bring(disk("fresh"));
+      one.add(fresh);
+      awaitInSync(one);
+      assertThat(ArrayRig.superblock(fresh).devNumber())
+          .isEqualTo(ArrayRig.superblock(disks.get(1)).devNumber());
+      TestNode two = cluster.join(); // with disk1 among its disks
+      two.write((long) CHUNK, 2, CHUNK);
+      SimDisk spare = cluster.bring(disk("spare"));
+      two.add(spare);
+      assertState(cluster, fresh, MemberState.InSync.class);
+      assertNotThere(cluster, disks.get(1));
+      assertThat(cluster.superblock(0).roleOf(ArrayRig.superblock(fresh).devNumber())).isEqualTo(1);
+      assertEqual(List.of(disks.get(0), fresh));
+    }
+  }
+}
