@@ -12,8 +12,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.SplittableRandom;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -122,19 +120,7 @@ class AtomicHeadsIT {
     int _ = heads.head(1).node().terminate();
     for (JointHeads.Lun lun : heads.luns()) {
       change(heads, new TargetChange.Unmap(lun.target(), 0));
-      change(
-          heads,
-          new TargetChange.Map(
-              lun.target(),
-              lun.array(),
-              OptionalInt.empty(),
-              Optional.empty(),
-              false,
-              false,
-              OptionalInt.empty(),
-              false,
-              true,
-              false));
+      change(heads, TargetChange.Map.builder(lun.target(), lun.array()).atomic(true).build());
     }
     heads.head(1).node().restart();
     heads.awaitAllUp();

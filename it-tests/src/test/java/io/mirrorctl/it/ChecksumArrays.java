@@ -14,7 +14,6 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Optional;
 import java.util.OptionalLong;
 
 /** The array {@code m} with checksums, whose data are letters. */
@@ -80,7 +79,7 @@ final class ChecksumArrays {
   }
 
   static ScrubResult mend(NodeProcess node) throws IOException, InterruptedException {
-    return ClusterNodes.ask(node, new NodeRequest.Scrub("m", false, Optional.empty(), true));
+    return ClusterNodes.ask(node, NodeRequest.Scrub.checking("m").withMend(true));
   }
 
   /**

@@ -197,7 +197,7 @@ class ConflictingCommandsIT {
       if (!operator.hasArray()) {
         look();
         story.add("assembling " + members);
-        var _ = operator.ask(new NodeRequest.Assemble("m", members, true, false, false, false));
+        var _ = operator.ask(NodeRequest.Assemble.of("m", members).withRun(true));
       }
     }
     look();

@@ -14,7 +14,6 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.SplittableRandom;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -54,18 +53,7 @@ class IscsiIT {
     array = ServedArray.start(directory, members, "--iscsi", "127.0.0.1:0");
     portal = array.node().ready().fields().get("iscsi");
     change(new TargetChange.Create(TARGET));
-    change(
-        new TargetChange.Map(
-            TARGET,
-            ServedArray.NAME,
-            OptionalInt.empty(),
-            Optional.of(true),
-            false,
-            false,
-            OptionalInt.empty(),
-            false,
-            true,
-            false));
+    change(TargetChange.Map.builder(TARGET, ServedArray.NAME).thin(true).atomic(true).build());
     change(new TargetChange.Allow(TARGET, TargetChange.ANY));
     change(
         new TargetChange.Allow(

@@ -10,7 +10,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.stream.Stream;
 
@@ -120,7 +119,7 @@ final class ServedArray implements AutoCloseable {
 
   /** Compares all members. */
   ScrubResult check() throws IOException, InterruptedException {
-    return ask(new NodeRequest.Scrub(NAME, false, Optional.empty()));
+    return ask(NodeRequest.Scrub.checking(NAME));
   }
 
   @Override

@@ -154,7 +154,7 @@ public final class MirrorNode implements Closeable {
     List<String> names = Arrays.stream(disks).map(Disks::name).toList();
     var _ =
         ask(
-            new NodeRequest.Assemble(array, names, degraded, false, false, false),
+            NodeRequest.Assemble.of(array, names).withRun(degraded),
             "--run",
             "MirrorNode.assembleDegraded");
     return device(array);

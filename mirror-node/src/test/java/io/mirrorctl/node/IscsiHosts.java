@@ -193,7 +193,7 @@ final class IscsiHosts implements Closeable {
   }
 
   private static NodeRequest.Assemble assemble(List<String> disks, boolean coherent) {
-    return new NodeRequest.Assemble("vol", disks, false, false, false, coherent);
+    return NodeRequest.Assemble.of("vol", disks).withCoherent(coherent);
   }
 
   Host start(String name) throws Exception {

@@ -29,9 +29,7 @@ class LateDisksTest {
   void initiatorsWaitForTheArrayOfTheirLun() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 64 << 10).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
-    var array =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var array = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     NodeConfig withoutArray =
         NodeConfig.of("n1")
             .withTargets(

@@ -58,7 +58,7 @@ class LookedAtArrayTest {
   }
 
   private void assemble(String name, boolean readOnly) throws IOException {
-    var _ = node.ask(new NodeRequest.Assemble(name, disks, false, readOnly, false, false));
+    var _ = node.ask(NodeRequest.Assemble.of(name, disks).withReadOnly(readOnly));
   }
 
   private PlainInitiator login() throws IOException {

@@ -45,7 +45,7 @@ class UnattendedHeadsTest {
       var _ = b.node.ask(new NodeRequest.Stop("vol"));
       List<String> disks = List.of(directory + "/a", directory + "/b");
 
-      var _ = b.node.ask(new NodeRequest.Assemble("vol", disks, false, false, false, false));
+      var _ = b.node.ask(NodeRequest.Assemble.of("vol", disks));
 
       assertThat(b.node.ask(new NodeRequest.Config()).get("arrays"))
           .asString()

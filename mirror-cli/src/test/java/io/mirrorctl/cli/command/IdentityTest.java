@@ -130,8 +130,8 @@ class IdentityTest {
     if (typed) {
       start(
           config(),
-          new NodeRequest.Assemble("one", all("a", "b"), false, false, false, false),
-          new NodeRequest.Assemble("two", all("c", "d"), false, false, false, false));
+          NodeRequest.Assemble.of("one", all("a", "b")),
+          NodeRequest.Assemble.of("two", all("c", "d")));
     } else {
       start(config(wanted("one", false, "a", "b"), wanted("two", false, "c", "d")));
     }

@@ -33,9 +33,7 @@ class NodeHttpTest {
         NodeConfig.of("n1")
             .withSocket(directory.resolve("node.sock"))
             .withNbd(new Endpoint.Unix(directory.resolve("nbd.sock")))
-            .withArrays(
-                new NodeRequest.Assemble(
-                    "m", disks.stream().map(Path::toString).toList(), false, false, false, false))
+            .withArrays(NodeRequest.Assemble.of("m", disks.stream().map(Path::toString).toList()))
             .withHttp(HttpAddress.parse(":0")),
         Env.system());
   }

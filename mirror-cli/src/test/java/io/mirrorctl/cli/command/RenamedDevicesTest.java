@@ -81,7 +81,7 @@ class RenamedDevicesTest {
   private void create(String array, List<String> disks) throws Exception {
     assertThat(Cli.run("create", array, disks.get(0), disks.get(1), "--assume-clean").code())
         .isZero();
-    start(ScanConfig.NONE, new NodeRequest.Assemble(array, disks, false, false, false, false));
+    start(ScanConfig.NONE, NodeRequest.Assemble.of(array, disks));
     node.device(array).write(0, ByteBuffer.wrap(Arrays.copyOf(array.getBytes(UTF_8), 512)));
     forget(array);
   }
@@ -144,8 +144,8 @@ class RenamedDevicesTest {
     create("two", all("c", "d"));
     start(
         ScanConfig.NONE,
-        new NodeRequest.Assemble("one", all("a", "b"), false, false, false, false),
-        new NodeRequest.Assemble("two", all("c", "d"), false, false, false, false));
+        NodeRequest.Assemble.of("one", all("a", "b")),
+        NodeRequest.Assemble.of("two", all("c", "d")));
     ScanConfig config = printed();
     assertThat(config.disks()).containsExactly("/dev/loop*");
     assertThat(config.arrays()).allMatch(array -> array.uuid().isPresent());
@@ -160,7 +160,7 @@ class RenamedDevicesTest {
   }
 
   private NodeRequest.Assemble typed(String array, String... disks) {
-    return new NodeRequest.Assemble(array, all(disks), false, false, false, false);
+    return NodeRequest.Assemble.of(array, all(disks));
   }
 
   private WantedArray byNames(String array, String... disks) {

@@ -13,7 +13,6 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
 import java.util.List;
-import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.stream.LongStream;
 
@@ -105,8 +104,7 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
   /** Returns how many blocks that has mended. */
   private long mend(DemoNode node, long changed, long before)
       throws IOException, InterruptedException {
-    ScrubResult result =
-        node.client().ask(new NodeRequest.Scrub(ARRAY, false, Optional.empty(), true));
+    ScrubResult result = node.client().ask(NodeRequest.Scrub.checking(ARRAY).withMend(true));
     long all = wrongBlocks(node);
     require(result.complete() && !result.leavesFaults(), "the check returned %s", result);
     require(all == changed, "%d blocks were corrupted, but %d were detected", changed, all);

@@ -140,7 +140,7 @@ final class DemoScenes {
     List<String> paths = disks.files().stream().map(Path::toString).toList();
     for (DemoNode node : nodes) {
       node.process().awaitReady(env);
-      node.client().ask(new NodeRequest.Assemble(ARRAY, paths, false, false, false, coherent));
+      node.client().ask(NodeRequest.Assemble.of(ARRAY, paths).withCoherent(coherent));
     }
   }
 

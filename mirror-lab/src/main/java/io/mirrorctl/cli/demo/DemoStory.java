@@ -130,13 +130,8 @@ final class DemoStory {
     long speed = Math.max(LEAST_SPEED, bytes / SECONDS_TO_WATCH);
     node.client()
         .ask(
-            new NodeRequest.Sync(
-                DemoScenes.ARRAY,
-                false,
-                false,
-                false,
-                OptionalLong.empty(),
-                OptionalLong.of(speed)));
+            NodeRequest.Sync.limiting(
+                DemoScenes.ARRAY, OptionalLong.empty(), OptionalLong.of(speed)));
   }
 
   private DemoLook look(DemoNode node, DemoCopy copy) throws IOException {

@@ -16,7 +16,6 @@ import java.net.ServerSocket;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** Two nodes serve the mirror as one disk with two paths, and the disk outlives one of them. */
@@ -87,17 +86,10 @@ final class HeadsStory {
   private void offer() throws IOException, InterruptedException {
     change(new TargetChange.Create(TARGET, Optional.of(TargetMode.BALANCED)));
     change(
-        new TargetChange.Map(
-            TARGET,
-            DemoScenes.ARRAY,
-            OptionalInt.of(0),
-            Optional.empty(),
-            false,
-            false,
-            OptionalInt.of(DemoInitiator.BLOCK),
-            false,
-            false,
-            false));
+        TargetChange.Map.builder(TARGET, DemoScenes.ARRAY)
+            .lun(0)
+            .blockSize(DemoInitiator.BLOCK)
+            .build());
     change(new TargetChange.Allow(TARGET, INITIATOR));
   }
 

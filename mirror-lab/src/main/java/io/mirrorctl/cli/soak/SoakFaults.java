@@ -179,8 +179,7 @@ final class SoakFaults {
 
   private void scrub(int node) throws IOException, InterruptedException {
     mend();
-    Optional<ScrubResult> found =
-        command(node, new NodeRequest.Scrub(SoakCluster.ARRAY, false, Optional.empty()));
+    Optional<ScrubResult> found = command(node, NodeRequest.Scrub.checking(SoakCluster.ARRAY));
     if (found.isPresent() && found.get().mismatchBytes() > 0) {
       throw new Violation("members differ: %s", found.get().mismatches());
     }

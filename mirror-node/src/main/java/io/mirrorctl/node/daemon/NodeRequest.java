@@ -61,6 +61,31 @@ public sealed interface NodeRequest<A> {
       checkArgument(!disks.isEmpty(), "no disks to assemble %s from", array);
       disks.forEach(NodeRequest::checkDisk);
     }
+
+    /** Returns a request with all options off. */
+    public static Assemble of(String array, List<String> disks) {
+      return new Assemble(array, disks, false, false, false, false);
+    }
+
+    /** Returns a copy that sets whether the array starts even if members are missing. */
+    public Assemble withRun(boolean value) {
+      return new Assemble(array, disks, value, readOnly, force, coherent);
+    }
+
+    /** Returns a copy that sets whether nothing is written to the disks. */
+    public Assemble withReadOnly(boolean value) {
+      return new Assemble(array, disks, run, value, force, coherent);
+    }
+
+    /** Returns a copy that sets whether checks that protect data are overridden. */
+    public Assemble withForce(boolean value) {
+      return new Assemble(array, disks, run, readOnly, value, coherent);
+    }
+
+    /** Returns a copy that sets whether the requests of different nodes are ordered. */
+    public Assemble withCoherent(boolean value) {
+      return new Assemble(array, disks, run, readOnly, force, value);
+    }
   }
 
   /** Assembles what is configured, or what is there. */
@@ -288,9 +313,19 @@ public sealed interface NodeRequest<A> {
       checkArgument(!(repair && mend), "a repair mends anyway");
     }
 
-    /** A repair, or a check that only looks. */
-    public Scrub(String array, boolean repair, Optional<String> from) {
-      this(array, repair, from, false);
+    /** Returns a request that only compares the members. */
+    public static Scrub checking(String array) {
+      return new Scrub(array, false, Optional.empty(), false);
+    }
+
+    /** Returns a request that makes the members equal, optionally from a named member. */
+    public static Scrub repairing(String array, Optional<String> from) {
+      return new Scrub(array, true, from, false);
+    }
+
+    /** Returns a copy that sets whether a check rewrites what checksums prove wrong. */
+    public Scrub withMend(boolean value) {
+      return new Scrub(array, repair, from, value);
     }
   }
 
@@ -332,6 +367,21 @@ public sealed interface NodeRequest<A> {
     public Sync {
       ArrayNames.check(array);
       checkArgument(!(pause && resume), "pause and resume at once");
+    }
+
+    /** Returns a request that pauses the running operation. */
+    public static Sync pausing(String array) {
+      return new Sync(array, true, false, false, OptionalLong.empty(), OptionalLong.empty());
+    }
+
+    /** Returns a request that cancels the running check or repair. */
+    public static Sync cancelling(String array) {
+      return new Sync(array, false, false, true, OptionalLong.empty(), OptionalLong.empty());
+    }
+
+    /** Returns a request that only changes the speed limits. */
+    public static Sync limiting(String array, OptionalLong min, OptionalLong max) {
+      return new Sync(array, false, false, false, min, max);
     }
   }
 

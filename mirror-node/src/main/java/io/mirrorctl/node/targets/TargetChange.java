@@ -121,46 +121,105 @@ public sealed interface TargetChange {
           copy);
     }
 
-    /** Of disks about whose past nothing is said. */
-    public Map(
-        String target,
-        String array,
-        OptionalInt lun,
-        Optional<Boolean> thin,
-        boolean removable,
-        boolean readOnly,
-        OptionalInt blockSize,
-        boolean sharedWithNbd,
-        boolean atomic,
-        boolean force) {
-      this(
-          target,
-          array,
-          lun,
-          thin,
-          removable,
-          readOnly,
-          blockSize,
-          sharedWithNbd,
-          atomic,
-          force,
-          false,
-          false);
+    /** Creates a mapping with all options at their defaults. */
+    public Map(String target, String array) {
+      this(new Builder(target, array));
     }
 
-    /** With what is left out on the command line. */
-    public Map(String target, String array) {
+    private Map(Builder from) {
       this(
-          target,
-          array,
-          OptionalInt.empty(),
-          Optional.empty(),
-          false,
-          false,
-          OptionalInt.empty(),
-          false,
-          false,
-          false);
+          from.target,
+          from.array,
+          from.lun,
+          from.thin,
+          from.removable,
+          from.readOnly,
+          from.blockSize,
+          from.sharedWithNbd,
+          from.atomic,
+          from.force,
+          from.moved,
+          from.copy);
+    }
+
+    /** Starts a mapping whose options are set by name. */
+    public static Builder builder(String target, String array) {
+      return new Builder(target, array);
+    }
+
+    /** Collects the options of a {@link Map}. An option that is not set keeps its default. */
+    public static final class Builder {
+      private final String target;
+      private final String array;
+      private OptionalInt lun = OptionalInt.empty();
+      private Optional<Boolean> thin = Optional.empty();
+      private boolean removable;
+      private boolean readOnly;
+      private OptionalInt blockSize = OptionalInt.empty();
+      private boolean sharedWithNbd;
+      private boolean atomic;
+      private boolean force;
+      private boolean moved;
+      private boolean copy;
+
+      private Builder(String target, String array) {
+        this.target = target;
+        this.array = array;
+      }
+
+      public Builder lun(int value) {
+        lun = OptionalInt.of(value);
+        return this;
+      }
+
+      public Builder thin(boolean value) {
+        thin = Optional.of(value);
+        return this;
+      }
+
+      public Builder removable(boolean value) {
+        removable = value;
+        return this;
+      }
+
+      public Builder readOnly(boolean value) {
+        readOnly = value;
+        return this;
+      }
+
+      public Builder blockSize(int value) {
+        blockSize = OptionalInt.of(value);
+        return this;
+      }
+
+      public Builder sharedWithNbd(boolean value) {
+        sharedWithNbd = value;
+        return this;
+      }
+
+      public Builder atomic(boolean value) {
+        atomic = value;
+        return this;
+      }
+
+      public Builder force(boolean value) {
+        force = value;
+        return this;
+      }
+
+      public Builder moved(boolean value) {
+        moved = value;
+        return this;
+      }
+
+      public Builder copy(boolean value) {
+        copy = value;
+        return this;
+      }
+
+      public Map build() {
+        return new Map(this);
+      }
     }
   }
 

@@ -14,7 +14,6 @@ import java.io.IOException;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
 import tools.jackson.core.JacksonException;
@@ -98,17 +97,15 @@ public record TargetRecord(
 
     /** Returns the command that creates exactly this LUN. */
     TargetChange.Map command(String target) {
-      return new TargetChange.Map(
-          target,
-          array,
-          OptionalInt.of(number),
-          Optional.of(thin),
-          removable,
-          readOnly,
-          OptionalInt.of(blockSize),
-          sharedWithNbd,
-          atomic,
-          false);
+      return TargetChange.Map.builder(target, array)
+          .lun(number)
+          .thin(thin)
+          .removable(removable)
+          .readOnly(readOnly)
+          .blockSize(blockSize)
+          .sharedWithNbd(sharedWithNbd)
+          .atomic(atomic)
+          .build();
     }
 
     /** Whether this is what such a command makes. */

@@ -15,8 +15,6 @@ import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.HexFormat;
 import java.util.List;
-import java.util.Optional;
-import java.util.OptionalInt;
 import org.junit.jupiter.api.Test;
 
 /** What the cards on an array's disks keep when nodes lose their files, or disks move. */
@@ -41,19 +39,7 @@ class CardKeeperTest extends OneNode {
   }
 
   static TargetChange.Map known(boolean moved, boolean copy) {
-    return new TargetChange.Map(
-        DISKS,
-        "vol",
-        OptionalInt.empty(),
-        Optional.empty(),
-        false,
-        false,
-        OptionalInt.empty(),
-        false,
-        false,
-        false,
-        moved,
-        copy);
+    return TargetChange.Map.builder(DISKS, "vol").moved(moved).copy(copy).build();
   }
 
   @Test
@@ -229,20 +215,7 @@ class CardKeeperTest extends OneNode {
     }
     arrays.cards.notes().compute(ARRAY, (_, note) -> note.withSeal(7));
     directory = Files.createTempDirectory(directory, "container");
-    var forced =
-        new TargetChange.Map(
-            DISKS,
-            "vol",
-            OptionalInt.empty(),
-            Optional.empty(),
-            false,
-            false,
-            OptionalInt.empty(),
-            false,
-            false,
-            true,
-            true,
-            false);
+    var forced = TargetChange.Map.builder(DISKS, "vol").force(true).moved(true).build();
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       arrays.endFails = true;

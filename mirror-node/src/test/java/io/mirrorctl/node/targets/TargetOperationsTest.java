@@ -12,7 +12,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
@@ -21,17 +20,7 @@ import org.junit.jupiter.api.Test;
 class TargetOperationsTest extends OneNode {
 
   private static TargetChange.Map atomic() {
-    return new TargetChange.Map(
-        DISKS,
-        "vol",
-        OptionalInt.empty(),
-        Optional.empty(),
-        false,
-        false,
-        OptionalInt.empty(),
-        false,
-        true,
-        false);
+    return TargetChange.Map.builder(DISKS, "vol").atomic(true).build();
   }
 
   @Test

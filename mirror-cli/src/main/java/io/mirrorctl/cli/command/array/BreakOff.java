@@ -5,7 +5,6 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
-import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -32,10 +31,7 @@ final class BreakOff implements AutoCloseable {
 
   private void interrupted() {
     try {
-      var _ =
-          node.ask(
-              new NodeRequest.Sync(
-                  array, false, false, true, OptionalLong.empty(), OptionalLong.empty()));
+      var _ = node.ask(NodeRequest.Sync.cancelling(array));
       Runtime.getRuntime().halt(end.get(LIMIT_SECONDS, TimeUnit.SECONDS).code());
     } catch (IOException | ExecutionException | TimeoutException e) {
       end.cancel(false); // the process ends as signals end it

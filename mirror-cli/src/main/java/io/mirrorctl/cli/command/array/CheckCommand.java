@@ -157,9 +157,7 @@ public final class CheckCommand extends NodeSubcommand {
         throw e;
       }
       return new CheckResult(
-          scrub(console, new NodeRequest.Scrub(array, false, Optional.empty(), mend)),
-          0,
-          DamageReport.EMPTY);
+          scrub(console, NodeRequest.Scrub.checking(array).withMend(mend)), 0, DamageReport.EMPTY);
     }
   }
 
@@ -177,8 +175,7 @@ public final class CheckCommand extends NodeSubcommand {
       if (!mend || e.code() != ExitCode.USAGE) {
         throw e;
       }
-      ScrubResult result =
-          follow(console, new NodeRequest.Scrub(request.array(), false, Optional.empty()));
+      ScrubResult result = follow(console, NodeRequest.Scrub.checking(request.array()));
       console.note(
           "the node runs an older release without checksums, so it has only compared the"
               + " disks; restart the node with this release");

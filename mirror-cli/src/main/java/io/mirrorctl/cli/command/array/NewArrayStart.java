@@ -60,7 +60,7 @@ record NewArrayStart(NodeClient node, String name, Topology topology) {
                 .formatted(name, disks.stream().map(ShellWord::of).collect(joining(" ")))
             + (degraded ? " --run" : "");
     try (var _ = WaitingNotes.with(console, node)) {
-      var _ = node.ask(new NodeRequest.Assemble(name, disks, degraded, false, false, false));
+      var _ = node.ask(NodeRequest.Assemble.of(name, disks).withRun(degraded));
       retry = "mirrorctl assemble %s --remember".formatted(name);
       var _ = node.ask(new NodeRequest.Remember(name));
     } catch (IOException e) {

@@ -49,15 +49,14 @@ public final class RepairCommand extends ArraySubcommand {
             : Optional.empty();
     try (var breakOff = new BreakOff(node(), array())) {
       if (source.isPresent() && !force && hasChecksums(console, source.get())) {
-        ScrubResult before =
-            follow(console, new NodeRequest.Scrub(array(), false, Optional.empty()));
+        ScrubResult before = follow(console, NodeRequest.Scrub.checking(array()));
         if (!before.complete()) {
           console.print(ScrubReports.of(console, array(), before));
           return breakOff.ends(ExitCode.FAILED);
         }
         refuseIfWrong(array(), source.get(), before);
       }
-      ScrubResult result = follow(console, new NodeRequest.Scrub(array(), true, source));
+      ScrubResult result = follow(console, NodeRequest.Scrub.repairing(array(), source));
       console.print(ScrubReports.of(console, array(), result));
       source
           .filter(disk -> wasProvedWrong(disk, result))

@@ -27,7 +27,6 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalInt;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -354,17 +353,14 @@ class TargetCommandsTest {
       Files.writeString(file, done(node.run("config")));
     }
     var lun =
-        new TargetChange.Map(
-            DISKS,
-            "m",
-            OptionalInt.of(7),
-            Optional.of(false),
-            true,
-            true,
-            OptionalInt.of(4096),
-            true,
-            false,
-            false);
+        TargetChange.Map.builder(DISKS, "m")
+            .lun(7)
+            .thin(false)
+            .removable(true)
+            .readOnly(true)
+            .blockSize(4096)
+            .sharedWithNbd(true)
+            .build();
     var host =
         new TargetChange.Allow(
             DISKS,

@@ -216,8 +216,7 @@ public final class NodeArray {
     status.members().forEach(member -> disks.add(member.disk()));
     request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
     return new Reassembly(
-        new NodeRequest.Assemble(
-            name(), new ArrayList<>(disks), false, false, false, request.coherent()),
+        NodeRequest.Assemble.of(name(), new ArrayList<>(disks)).withCoherent(request.coherent()),
         status.uuid(),
         status.members().stream()
             .filter(member -> member.state() instanceof MemberState.Spare)

@@ -208,8 +208,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       return false;
     }
     var degraded =
-        new NodeRequest.Assemble(
-            asked.array(), asked.disks(), true, false, false, asked.coherent());
+        NodeRequest.Assemble.of(asked.array(), asked.disks())
+            .withRun(true)
+            .withCoherent(asked.coherent());
     lock.lock();
     try {
       if (ended || runs(asked.array()) || unwanted.getAsBoolean()) {
@@ -264,7 +265,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       mirror = starter.start(chosen.request(), mode, notices);
     } catch (CoherenceRequiredException e) {
       LOG.log(Level.INFO, "{0} starts as a coherent array, as on the other nodes", now.array());
-      return start(coherent(asked), coherent(now), wanted, mode);
+      return start(asked.withCoherent(true), now.withCoherent(true), wanted, mode);
     }
     NodeArray array = offer(asked, mirror, notices);
     away.remove(array.name());
@@ -276,11 +277,6 @@ public final class NodeArrays implements ClusterMembership.Tenant {
           namesakes.ifPresent(Namesakes::changed);
         });
     return array;
-  }
-
-  private static NodeRequest.Assemble coherent(NodeRequest.Assemble request) {
-    return new NodeRequest.Assemble(
-        request.array(), request.disks(), request.run(), request.readOnly(), request.force(), true);
   }
 
   /** Lets people and NBD clients use an array that has started. It is stopped if that fails. */

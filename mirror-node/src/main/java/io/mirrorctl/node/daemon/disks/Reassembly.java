@@ -55,7 +55,6 @@ public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
     }
-    return new NodeRequest.Assemble(
-        request.array(), disks, false, false, false, request.coherent());
+    return NodeRequest.Assemble.of(request.array(), disks).withCoherent(request.coherent());
   }
 }

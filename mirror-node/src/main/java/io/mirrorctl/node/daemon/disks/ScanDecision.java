@@ -88,8 +88,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   private static Verdict start(WantedArray array, List<String> disks) {
     return new Verdict.Start(
-        new NodeRequest.Assemble(
-            array.name(), disks, array.run(), array.readOnly(), false, array.coherent()));
+        NodeRequest.Assemble.of(array.name(), disks)
+            .withRun(array.run())
+            .withReadOnly(array.readOnly())
+            .withCoherent(array.coherent()));
   }
 
   /** All arrays of which a disk was seen, in the order of their disks. */
@@ -168,7 +170,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
           "the name in its superblocks is not a valid array name; list the array by its"
               + " uuid in the configuration file and name it there");
     }
-    return new Verdict.Start(new NodeRequest.Assemble(name, disks, false, false, false, false));
+    return new Verdict.Start(NodeRequest.Assemble.of(name, disks));
   }
 
   private static Optional<Verdict> otherCluster(DiskSearch.Found member, Looker looker) {

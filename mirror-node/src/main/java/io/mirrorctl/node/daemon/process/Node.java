@@ -264,8 +264,7 @@ public final class Node implements Closeable {
       throw advised(e);
     }
     try {
-      var _ =
-          ask(new NodeRequest.Assemble(named.name(), named.allDisks(), false, false, false, false));
+      var _ = ask(NodeRequest.Assemble.of(named.name(), named.allDisks()));
     } catch (IOException e) {
       throw new IOException(
           "%s is made, and not in use yet: %s".formatted(named.name(), e.getMessage()), e);

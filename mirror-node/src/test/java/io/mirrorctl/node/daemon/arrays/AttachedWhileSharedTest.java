@@ -45,9 +45,7 @@ class AttachedWhileSharedTest {
   void start() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 64 << 10).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
-    vol =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    vol = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
     one = start("one");
     two = start("two");

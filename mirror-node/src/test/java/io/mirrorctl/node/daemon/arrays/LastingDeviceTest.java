@@ -63,9 +63,7 @@ class LastingDeviceTest {
   private NodeArray assemble(String name) throws IOException {
     List<Path> disks = List.of(directory.resolve(name + 0), directory.resolve(name + 1));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
-    var request =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     var mirror = LocalMirror.assemble(disks.toArray(Path[]::new));
     return new NodeArray(request, mirror, List.of(), Env.system().ticker());
   }

@@ -41,9 +41,7 @@ class NextStartTest {
             new EventFeed(real.wallClock()),
             busy);
     var host = new AttachLock.Client(new UUID(1, 1), "h1");
-    var request =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       var array = new NodeArray(request, mirror, List.of(), real.ticker());
@@ -75,9 +73,7 @@ class NextStartTest {
             last,
             new EventFeed(real.wallClock()),
             new Env(real.ticker(), real.wallClock(), real.random(), io, real.timer()));
-    var request =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       next.changed(new NodeArray(request, mirror, List.of(), real.ticker()));

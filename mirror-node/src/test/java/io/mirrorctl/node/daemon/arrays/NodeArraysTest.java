@@ -58,9 +58,7 @@ class NodeArraysTest {
   void anArrayThatCannotBeOfferedIsStopped() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
-    var request =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     exports.add("vol", new SimDisk("in the way", 4096), "");
     NodeArrays arrays = arrays();
 

@@ -60,7 +60,7 @@ class ArrayDecisionTest {
   }
 
   private static NodeRequest.Assemble request(String array, List<Path> disks, boolean run) {
-    return new NodeRequest.Assemble(array, paths(disks), run, false, false, false);
+    return NodeRequest.Assemble.of(array, paths(disks)).withRun(run);
   }
 
   /** Gives the disks each other's names; those that are gone have none. */

@@ -63,8 +63,7 @@ class ScanDecisionTest {
 
     assertThat(choices).hasSize(2);
     assertThat(request(choices.get(0)))
-        .isEqualTo(
-            new NodeRequest.Assemble("vol", List.of("/a", "/c"), false, false, false, false));
+        .isEqualTo(NodeRequest.Assemble.of("vol", List.of("/a", "/c")));
     assertThat(request(choices.get(1)).array()).isEqualTo("plain");
   }
 

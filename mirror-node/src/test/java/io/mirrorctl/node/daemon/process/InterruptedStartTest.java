@@ -87,9 +87,7 @@ class InterruptedStartTest {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 64 << 10)
         .make("c:vol", BitmapKind.CLUSTERED, "c", 4, Env.system());
-    var vol =
-        new NodeRequest.Assemble(
-            "vol", disks.stream().map(Path::toString).toList(), false, false, false, false);
+    var vol = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         Node stays = Node.start(config(zookeeper, "stays"), Env.system());
@@ -173,8 +171,7 @@ class InterruptedStartTest {
       throws IOException {
     new NewFiles(List.of(first, second), 8 << 20, 64 << 10)
         .make("c:" + name, BitmapKind.CLUSTERED, "c", 4, Env.system());
-    return new NodeRequest.Assemble(
-        name, List.of(first.toString(), disk), false, false, false, false);
+    return NodeRequest.Assemble.of(name, List.of(first.toString(), disk));
   }
 
   private static void write(Node node, int value) throws IOException {
@@ -248,10 +245,7 @@ class InterruptedStartTest {
       var _ = stays.ask(vol);
       var _ = stays.ask(new NodeRequest.Fail("vol", vol.disks().getLast()));
       write(stays, OLD);
-      var _ =
-          stays.ask(
-              new NodeRequest.Sync(
-                  "vol", true, false, false, OptionalLong.empty(), OptionalLong.empty()));
+      var _ = stays.ask(NodeRequest.Sync.pausing("vol"));
       var _ = stays.ask(new NodeRequest.Remove("vol", vol.disks().getLast()));
       var _ = stays.ask(new NodeRequest.ReAdd("vol", vol.disks().getLast()));
       var _ = stays.ask(new NodeRequest.Stop("vol"));
