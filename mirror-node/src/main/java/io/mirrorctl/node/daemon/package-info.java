@@ -8,6 +8,7 @@
  *   <li>{@code status} reports over HTTP; {@code why} explains what waits
  *   <li>{@code health} computes the list of problems
  *   <li>{@code iscsi} serves arrays as LUNs
+ *   <li>{@code nbd} serves arrays as NBD exports
  *   <li>{@code inventory} remembers arrays, nodes and disk servers
  *   <li>{@code arrays} starts and stops arrays
  *   <li>{@code disks} decides which disks are an array's

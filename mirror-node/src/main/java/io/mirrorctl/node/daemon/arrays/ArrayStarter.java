@@ -270,7 +270,7 @@ public final class ArrayStarter {
   }
 
   /** What people call a node of the cluster. May block. */
-  String nameOf(int node) {
+  public String nameOf(int node) {
     return membership.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
   }
 

@@ -96,7 +96,7 @@ public final class NextStart {
    * The lock knows the last host from before this start. But nodes that share the array record that
    * together, and this node's own record is then no longer valid.
    */
-  AttachLock attachLock(NodeArray array) {
+  public AttachLock attachLock(NodeArray array) {
     if (array.shared().isPresent()) {
       if (!last.claim(array.uuid()).equals(AttachLock.Claim.ELSEWHERE)) {
         keep(array);

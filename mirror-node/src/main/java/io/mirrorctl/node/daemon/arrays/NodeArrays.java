@@ -11,7 +11,6 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
 import io.mirrorctl.dlm.cluster.PathLost;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -40,7 +39,7 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * The arrays this node runs, by name; each of them is an NBD export.
+ * The arrays this node runs, by name. Each is offered to every {@link FrontEnd}.
  *
  * <p>Threading: any thread. Arrays are assembled and stopped one at a time, and can be looked at
  * meanwhile.
@@ -51,8 +50,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private final ConcurrentSkipListMap<String, NodeArray> running = new ConcurrentSkipListMap<>();
   private final ConcurrentSkipListMap<String, AwayArray> away = new ConcurrentSkipListMap<>();
 
-  private final NbdExports exports;
-  private final LunClaims claims;
+  private final List<FrontEnd> frontEnds = new CopyOnWriteArrayList<>();
   private final ArrayStarter starter;
   private final DiskCatalog catalog;
   private final NextStart next;
@@ -70,14 +68,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private boolean ended;
 
   public NodeArrays(
-      NbdExports exports,
-      ArrayStarter starter,
-      DiskCatalog catalog,
-      NextStart next,
-      EventFeed events,
-      Env env) {
-    this.exports = exports;
-    this.claims = new LunClaims(exports);
+      ArrayStarter starter, DiskCatalog catalog, NextStart next, EventFeed events, Env env) {
+
     this.starter = starter;
     this.catalog = catalog;
     this.next = next;
@@ -104,21 +96,25 @@ public final class NodeArrays implements ClusterMembership.Tenant {
         .sorted(Comparator.comparing(array -> array.request().readOnly()));
   }
 
-  /** Which of them NBD clients can only read. */
-  public LunClaims claims() {
-    return claims;
+  /** Adds a front end. This must happen before the first array is assembled. */
+  public void offerThrough(FrontEnd frontEnd) {
+    frontEnds.add(frontEnd);
+  }
+
+  /** Returns the front ends in the order in which they were added. */
+  public List<FrontEnd> frontEnds() {
+    return List.copyOf(frontEnds);
   }
 
   /** The host that has an array of this node attached. */
   public Optional<String> attachedBy(String name) throws IOException {
-    exports.awaitLeaving(name);
-    return exports.attachedBy(name);
-  }
-
-  /** The same, if it is connected now. */
-  public Optional<String> connectedHost(String name) {
-    exports.awaitLeaving(name);
-    return exports.connectedHost(name, env);
+    for (FrontEnd frontEnd : frontEnds) {
+      Optional<String> host = frontEnd.attachedBy(name);
+      if (host.isPresent()) {
+        return host;
+      }
+    }
+    return Optional.empty();
   }
 
   /** Whether an array of this name is in use. */
@@ -285,14 +281,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       NodeArray array = new NodeArray(asked, mirror, notices, env.ticker());
       follow(array);
       before.forEach(one -> one.accept(array));
-      claims.export(
-          array.uuid(),
-          array.name(),
-          array.clients(),
-          next.attachLock(array),
-          array
-              .shared()
-              .map(shared -> new SharedUsersLock(shared.lockspace(), starter::nameOf, env)));
+      frontEnds.forEach(frontEnd -> frontEnd.offer(array));
       running.put(array.name(), array); // after its export: a client that sees it connects
       return array;
     } catch (RuntimeException | Error e) {
@@ -303,9 +292,15 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
+  private void withdrawFromClients(String name) throws InterruptedException {
+    for (FrontEnd frontEnd : frontEnds) {
+      frontEnd.withdraw(name);
+    }
+  }
+
   private void removeExport(String name) {
     try {
-      exports.remove(name);
+      withdrawFromClients(name);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -442,7 +437,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       }
       NodeArray array = find(name);
       array.aboutToStop();
-      exports.remove(name);
+      withdrawFromClients(name);
       running.remove(name);
       boolean last =
           array
@@ -500,7 +495,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       for (NodeArray array : running.values()) {
         if (array.shared().isPresent()) {
           array.aboutToStop();
-          exports.remove(array.name());
+          withdrawFromClients(array.name());
           running.remove(array.name());
           first = stopped(array, first);
         }

@@ -2,8 +2,8 @@
  * The arrays that a node has in use.
  *
  * <p>{@link NodeArrays} starts them (through {@link ArrayStarter}), stops them and brings them
- * back. {@link Scans} starts those of the configuration. {@link LunClaims} offers each over NBD,
- * and decides whether NBD clients or initiators may write.
+ * back. {@link Scans} starts those of the configuration. Clients reach the arrays through the
+ * implementations of {@link FrontEnd}.
  *
  * <p>Not API: may change in any release.
  */

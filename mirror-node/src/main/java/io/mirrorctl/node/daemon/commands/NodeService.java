@@ -4,7 +4,6 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -22,6 +21,7 @@ import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
 import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.FrontEnd;
 import io.mirrorctl.node.daemon.arrays.MemberRisks;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
@@ -34,7 +34,6 @@ import io.mirrorctl.node.daemon.inventory.NodeDirectory;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.why.Insight;
-import io.mirrorctl.node.targets.KnownTargets;
 import java.io.IOException;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -115,7 +114,7 @@ public final class NodeService {
     return switch (request) {
       case NodeRequest.Assemble r -> {
         NodeArray array = arrays.assemble(r, Optional.empty());
-        iscsi.arraysChanged();
+        arrays.frontEnds().forEach(FrontEnd::arraysChanged);
         yield detail(array);
       }
       case NodeRequest.Scan _ -> scans.scan();
@@ -123,7 +122,7 @@ public final class NodeService {
         if (!scans.forget(r.array())) {
           checkUnused(r.array());
           arrays.stop(r.array());
-          iscsi.arraysChanged();
+          arrays.frontEnds().forEach(FrontEnd::arraysChanged);
         }
         yield new NodeRequest.Nothing();
       }
@@ -237,41 +236,14 @@ public final class NodeService {
         .toList();
   }
 
-  /** Another node may just have stopped it, too. */
-  private static boolean isInUseElsewhere(NodeArray array) throws IOException {
-    Optional<ClusterArray> shared = array.shared();
-    if (shared.filter(ClusterArray::isInUseElsewhere).isEmpty()) {
-      return false;
-    }
-    shared.get().catchUp();
-    return shared.get().isInUseElsewhere();
-  }
-
   /** Hosts may hold data that they have not written yet. */
   private void checkUnused(String name) throws IOException {
     if (!arrays.runs(name)) {
       return;
     }
     NodeArray array = arrays.find(name);
-    Optional<String> host = arrays.connectedHost(name);
-    if (host.isPresent() && !isInUseElsewhere(array)) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%1$s is not stopped: %2$s has it attached, and a file system there would wait for it; first, on %2$s: mirrorctl detach %1$s. If %2$s is dead, try again in 10 s"
-              .formatted(name, host.get()));
-    }
-    Optional<KnownTargets.Use> use =
-        iscsi.use(array.uuid()).filter(lun -> lun.lun().takes(name, array.request().readOnly()));
-    if (use.isPresent() && !use.get().initiators().isEmpty()) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%s is not stopped: it is %s, and %s may be using it; log out there, or take it away with mirrorctl target unmap %s %d"
-              .formatted(
-                  name,
-                  use.get(),
-                  String.join(", ", use.get().initiators()),
-                  use.get().target(),
-                  use.get().lun().number()));
+    for (FrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.checkUnused(array);
     }
   }
 
@@ -303,7 +275,8 @@ public final class NodeService {
   private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
     ClusterMembership membership = membership();
     membership.prepareToLeave();
-    iscsi.endHead(); // while the arrays are there, so that no initiator finds its disk broken
+    // The arrays are still running, so no client finds its disk broken.
+    arrays.frontEnds().forEach(FrontEnd::handOver);
     try {
       arrays.stopShared();
     } finally {

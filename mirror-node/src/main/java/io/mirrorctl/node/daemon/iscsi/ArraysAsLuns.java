@@ -11,6 +11,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.nbd.LunClaims;
 import io.mirrorctl.node.targets.LunArrays;
 import io.mirrorctl.node.targets.LunCard;
 import io.mirrorctl.node.targets.LunCards;
@@ -30,6 +31,7 @@ final class ArraysAsLuns implements LunArrays {
   private static final System.Logger LOG = System.getLogger(ArraysAsLuns.class.getName());
 
   private final NodeArrays arrays;
+  private final LunClaims claims;
   private final LunCards cards;
   private final Optional<ClusterMembership> membership;
   private final Env env;
@@ -37,8 +39,14 @@ final class ArraysAsLuns implements LunArrays {
   /** Of all LUNs of this node. */
   private final Set<Admitted> luns = ConcurrentHashMap.newKeySet();
 
-  ArraysAsLuns(String node, NodeArrays arrays, Optional<ClusterMembership> membership, Env env) {
+  ArraysAsLuns(
+      String node,
+      NodeArrays arrays,
+      LunClaims claims,
+      Optional<ClusterMembership> membership,
+      Env env) {
     this.arrays = arrays;
+    this.claims = claims;
     this.cards = new DiskCards(node, arrays, membership);
     this.membership = membership;
     this.env = env;
@@ -105,7 +113,7 @@ final class ArraysAsLuns implements LunArrays {
             found ->
                 lun.takes(found.name(), found.request().readOnly())
                     && (!ordered || found.request().coherent())
-                    && (lun.sharedWithNbd() || arrays.claims().isKept(array))
+                    && (lun.sharedWithNbd() || claims.isKept(array))
                     && admitted.stream().allMatch(one -> one.is(found)),
             this::isWhole,
             () -> admitted.ifPresent(luns::remove),
@@ -146,17 +154,17 @@ final class ArraysAsLuns implements LunArrays {
 
   @Override
   public void claim(UUID array) throws IOException {
-    arrays.claims().claim(array);
+    claims.claim(array);
   }
 
   @Override
   public void claimEverywhere(UUID array) throws IOException {
-    arrays.claims().claimEverywhere(array);
+    claims.claimEverywhere(array);
   }
 
   @Override
   public List<String> claimElsewhere(UUID array) {
-    return arrays.claims().claimElsewhere(array);
+    return claims.claimElsewhere(array);
   }
 
   @Override
@@ -191,7 +199,7 @@ final class ArraysAsLuns implements LunArrays {
 
   @Override
   public void release(UUID array) {
-    arrays.claims().release(array);
+    claims.release(array);
   }
 
   /** Cards as notes on the disks of the arrays that this node has in use. */

@@ -12,9 +12,12 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.arrays.FrontEnd;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.nbd.LunClaims;
 import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.NodeTargets.LoginReport;
@@ -23,7 +26,6 @@ import io.mirrorctl.node.targets.TargetKeys;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTarget;
 import io.mirrorctl.node.targets.WantedTargets;
-import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -34,12 +36,11 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI side of a node: its targets, their portals, and in a cluster its part as a head. The
- * node calls {@link #load}, {@link #makeTargets} and {@link #serve} in this order.
+ * The iSCSI side of a node: its targets, their portals, and in a cluster its part as a head.
  *
  * <p>Threading: any thread, once it serves.
  */
-public final class NodeIscsi implements Closeable {
+public final class NodeIscsi implements FrontEnd {
   private static final System.Logger LOG = System.getLogger(NodeIscsi.class.getName());
 
   private final String name;
@@ -59,6 +60,7 @@ public final class NodeIscsi implements Closeable {
   public NodeIscsi(
       NodeConfig node,
       NodeArrays arrays,
+      LunClaims claims,
       Optional<ClusterMembership> membership,
       EventFeed events,
       Env env) {
@@ -67,7 +69,7 @@ public final class NodeIscsi implements Closeable {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new ArraysAsLuns(name, arrays, membership, env);
+    var luns = new ArraysAsLuns(name, arrays, claims, membership, env);
     var logins = new Logins(events);
     this.targets =
         membership.isPresent()
@@ -134,6 +136,7 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** Learns which arrays are LUNs, before NBD clients can write to any. */
+  @Override
   public void load() throws IOException {
     if (membership.isPresent()) {
       news.orElseThrow().begin(membership.get().node());
@@ -150,7 +153,8 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** Makes the targets of the configuration; in a cluster the head does that. */
-  public void makeTargets() throws IOException {
+  @Override
+  public void configure() throws IOException {
     if (wanted.isPresent() && membership.isEmpty()) {
       var _ = WantedLuns.make(wanted.get(), events, env);
     }
@@ -161,6 +165,7 @@ public final class NodeIscsi implements Closeable {
    *
    * @param unwanted as for {@link Head#begin}
    */
+  @Override
   public void serve(BooleanSupplier unwanted) throws IOException {
     if (portals.isPresent() && membership.isPresent()) {
       var next =
@@ -232,7 +237,26 @@ public final class NodeIscsi implements Closeable {
     return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
   }
 
+  @Override
+  public void checkUnused(NodeArray array) throws IOException {
+    String arrayName = array.name();
+    Optional<KnownTargets.Use> use =
+        use(array.uuid()).filter(lun -> lun.lun().takes(arrayName, array.request().readOnly()));
+    if (use.isPresent() && !use.get().initiators().isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s is not stopped: it is %s, and %s may be using it; log out there, or take it away with mirrorctl target unmap %s %d"
+              .formatted(
+                  arrayName,
+                  use.get(),
+                  String.join(", ", use.get().initiators()),
+                  use.get().target(),
+                  use.get().lun().number()));
+    }
+  }
+
   /** An array has come or gone. */
+  @Override
   public void arraysChanged() {
     targets.ifPresent(NodeTargets::arraysChanged);
   }
@@ -242,6 +266,7 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** See {@link Portals#addresses}. */
+  @Override
   public List<Endpoint> addresses() {
     return portals.map(Portals::addresses).orElse(List.of());
   }
@@ -252,6 +277,7 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** Its part of the line that a node prints when it serves. */
+  @Override
   public String readyWords() {
     if (portals.isEmpty()) {
       return "";
@@ -268,7 +294,8 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** Lets another node of the cluster serve the targets; this one does not any more. */
-  public void endHead() {
+  @Override
+  public void handOver() {
     Head last = head;
     if (last != null) {
       last.close();
@@ -276,9 +303,10 @@ public final class NodeIscsi implements Closeable {
   }
 
   /** Finishes the commands of initiators, and disconnects them. */
-  public void endSessions() throws IOException {
+  @Override
+  public void disconnectClients() throws IOException {
     try (var _ = portals.orElse(null)) {
-      endHead();
+      handOver();
     }
   }
 

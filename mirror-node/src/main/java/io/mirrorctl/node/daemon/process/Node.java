@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.process;
 
-import com.google.common.base.Joiner;
+import static java.util.stream.Collectors.joining;
+
 import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayException;
@@ -10,9 +11,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.nbd.server.NbdExports;
-import io.mirrorctl.nbd.server.NbdServer;
-import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.Failure;
@@ -25,6 +23,7 @@ import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStarts;
+import io.mirrorctl.node.daemon.arrays.FrontEnd;
 import io.mirrorctl.node.daemon.arrays.LastingDevice;
 import io.mirrorctl.node.daemon.arrays.NextStart;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
@@ -49,6 +48,7 @@ import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.inventory.NodeDirectory;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
 import io.mirrorctl.node.daemon.why.Insight;
@@ -59,10 +59,8 @@ import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 
 /**
  * A node: runs arrays, for itself or together with the other nodes of its cluster, offers them over
@@ -80,13 +78,12 @@ public final class Node implements Closeable {
   private final EventFeed events;
   private final Env env;
   private final Disks disks;
-  private final NbdExports exports = new NbdExports();
-  private final List<NbdServer> nbd = new CopyOnWriteArrayList<>();
+
   private final NodeArrays arrays;
   private final Scans scans;
   private final RememberedArrays remembered;
   private final NodeDirectory directory;
-  private final PrivateExport privateExport = new PrivateExport();
+  private final NbdFrontEnd nbd;
   private final NodeIscsi iscsi;
   private final Insight insight;
   private final NodeHealth health;
@@ -125,7 +122,7 @@ public final class Node implements Closeable {
             new DegradedStarts(config.scan(), membership, env),
             env);
     var next = new NextStart(startup, last, events, env);
-    this.arrays = new NodeArrays(exports, starter, catalog, next, events, env);
+    this.arrays = new NodeArrays(starter, catalog, next, events, env);
     arrays.beforeUse(array -> SavedCopies.attach(config, array));
     arrays.beforeUse(new ReturningDisks(config, arrays, disks, search, env)::watch);
     var looker =
@@ -141,7 +138,12 @@ public final class Node implements Closeable {
             array -> ask(new NodeRequest.Stop(array)),
             env);
     this.directory = new NodeDirectory(config, membership);
-    this.iscsi = new NodeIscsi(config, arrays, membership, events, env);
+    this.nbd =
+        new NbdFrontEnd(
+            config, socket(), next::attachLock, starter::nameOf, directory::publish, env);
+    this.iscsi = new NodeIscsi(config, arrays, nbd.claims(), membership, events, env);
+    arrays.offerThrough(nbd);
+    arrays.offerThrough(iscsi);
     var slots = new SlotNames(config.name(), membership);
     this.insight = new Insight(slots, arrays, scans, announcements, env);
     this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
@@ -160,14 +162,10 @@ public final class Node implements Closeable {
             announcements,
             remembered,
             directory,
-            () -> nbd.isEmpty() ? privateExport.addresses() : nbdAddresses(),
+            nbd::attachAddresses,
             events,
             env);
     this.control = socket.map(open -> new ControlServer(open, service::serve, env));
-  }
-
-  private static Supplier<List<Endpoint>> addressesOf(List<NbdServer> servers) {
-    return () -> servers.stream().flatMap(server -> server.addresses().stream()).toList();
   }
 
   /** Starts a node; it serves when this returns. */
@@ -191,22 +189,22 @@ public final class Node implements Closeable {
 
   void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.tell(status));
-    iscsi.load();
+    for (FrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.load();
+    }
     for (NodeRequest.Assemble array : config.arrays()) {
       checkWanted(unwanted);
       arrays.assemble(array, Optional.empty());
     }
     scans.begin(unwanted);
     remembered.start(unwanted);
-    iscsi.makeTargets();
-    checkWanted(unwanted);
-    if (!config.nbd().isEmpty()) {
-      var _ = export(config.nbd().toArray(Endpoint[]::new));
-    } else {
-      socket().ifPresent(path -> privateExport.open(path, exports, env));
+    for (FrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.configure();
     }
-    directory.publish(nbdAddresses());
-    iscsi.serve(unwanted);
+    checkWanted(unwanted);
+    for (FrontEnd frontEnd : arrays.frontEnds()) {
+      frontEnd.serve(unwanted);
+    }
     membership.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
     insight.start();
     control.ifPresent(ControlServer::start);
@@ -323,18 +321,12 @@ public final class Node implements Closeable {
     if (closed) {
       throw ArrayException.failed("node %s has stopped".formatted(name()));
     }
-    NbdServer server =
-        NbdServer.start(
-            NbdServerConfig.on(addresses).withTls(config.tls()).withAllowed(config.allowed()),
-            exports,
-            env);
-    nbd.add(server);
-    return server.addresses();
+    return nbd.listen(addresses);
   }
 
   /** Where NBD clients find it, with the ports that the system chose. */
   public List<Endpoint> nbdAddresses() {
-    return addressesOf(nbd).get();
+    return nbd.addresses();
   }
 
   /**
@@ -352,12 +344,11 @@ public final class Node implements Closeable {
 
   /** What the process prints when it serves. */
   public String readyLine() {
-    return "ready name=%s socket=%s nbd=%s%s%s%s"
+    return "ready name=%s socket=%s%s%s%s"
         .formatted(
             name(),
             socket().map(Path::toString).orElse(""),
-            Joiner.on(',').join(nbdAddresses()),
-            iscsi.readyWords(),
+            arrays.frontEnds().stream().map(FrontEnd::readyWords).collect(joining()),
             httpAddress().map(address -> " http=" + address).orElse(""),
             membership.map(s -> " zookeeper=" + s.zookeeper()).orElse(""));
   }
@@ -412,11 +403,9 @@ public final class Node implements Closeable {
       inReverse.register(events::close);
       socket.ifPresent(inReverse::register);
       membership.ifPresent(inReverse::register);
-      inReverse.register(iscsi);
+      arrays.frontEnds().forEach(inReverse::register);
       inReverse.register(arrays::end);
-      nbd.reversed().forEach(inReverse::register);
-      inReverse.register(privateExport);
-      inReverse.register(iscsi::endSessions);
+      arrays.frontEnds().forEach(frontEnd -> inReverse.register(frontEnd::disconnectClients));
       control.ifPresent(inReverse::register);
     }
   }

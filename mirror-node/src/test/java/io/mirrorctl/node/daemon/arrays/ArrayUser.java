@@ -11,11 +11,11 @@ import java.io.IOException;
 import java.util.Map;
 
 /** A node that is in the lockspace of an array, and has nothing else of it. */
-final class ArrayUser implements AutoCloseable {
+public final class ArrayUser implements AutoCloseable {
   private final RealMember member;
   private final Lockspace lockspace;
 
-  ArrayUser(EmbeddedZooKeeper server, int number) throws IOException {
+  public ArrayUser(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/users-of-an-array", number);
     JoinOutcome joined =
         Await.answer(
@@ -29,12 +29,12 @@ final class ArrayUser implements AutoCloseable {
     member.membership().onViewChange(lockspace::nodesGone);
   }
 
-  Lockspace lockspace() {
+  public Lockspace lockspace() {
     return lockspace;
   }
 
   /** As a process that dies. */
-  void die() {
+  public void die() {
     member.die();
   }
 

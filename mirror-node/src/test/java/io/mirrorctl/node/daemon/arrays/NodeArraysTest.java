@@ -7,9 +7,8 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
@@ -22,12 +21,39 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 class NodeArraysTest {
   @TempDir private Path directory;
-  private final NbdExports exports = new NbdExports();
+
+  /** Refuses every array. */
+  private static final class RefusingFrontEnd implements FrontEnd {
+    @Override
+    public void offer(NodeArray array) {
+      throw new IllegalArgumentException("the name is taken");
+    }
+
+    @Override
+    public void serve(BooleanSupplier unwanted) {}
+
+    @Override
+    public List<Endpoint> addresses() {
+      return List.of();
+    }
+
+    @Override
+    public String readyWords() {
+      return "";
+    }
+
+    @Override
+    public void checkUnused(NodeArray array) {}
+
+    @Override
+    public void disconnectClients() {}
+  }
 
   private NodeArrays arrays() {
     Env env = Env.system();
@@ -38,7 +64,6 @@ class NodeArraysTest {
     var startup = new StartupArrays(List.of(), ScanConfig.NONE);
     var last = new LastDisks(Optional.empty());
     return new NodeArrays(
-        exports,
         new ArrayStarter(
             "n1",
             Duration.ofSeconds(30),
@@ -59,8 +84,8 @@ class NodeArraysTest {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
-    exports.add("vol", new SimDisk("in the way", 4096), "");
     NodeArrays arrays = arrays();
+    arrays.offerThrough(new RefusingFrontEnd());
 
     assertThatThrownBy(() -> arrays.assemble(request, Optional.empty()))
         .isInstanceOf(IllegalArgumentException.class);

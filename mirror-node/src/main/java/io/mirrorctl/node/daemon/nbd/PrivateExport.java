@@ -1,4 +1,4 @@
-package io.mirrorctl.node.daemon.process;
+package io.mirrorctl.node.daemon.nbd;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.NbdExports;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.daemon.arrays;
+package io.mirrorctl.node.daemon.nbd;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.daemon.arrays;
+package io.mirrorctl.node.daemon.nbd;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.daemon.arrays;
+package io.mirrorctl.node.daemon.nbd;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
@@ -7,6 +7,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.server.WriterLock.Answer;
+import io.mirrorctl.node.daemon.arrays.ArrayUser;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.daemon.arrays;
+package io.mirrorctl.node.daemon.nbd;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Maps;

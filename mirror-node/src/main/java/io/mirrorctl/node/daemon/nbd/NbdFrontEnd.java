@@ -1,0 +1,159 @@
+package io.mirrorctl.node.daemon.nbd;
+
+import com.google.common.base.Joiner;
+import com.google.common.io.Closer;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.arrays.FrontEnd;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.IntFunction;
+
+/**
+ * The NBD side of a node. Each running array is an export under the array's name.
+ *
+ * <p>Threading: any thread.
+ */
+public final class NbdFrontEnd implements FrontEnd {
+  private final NodeConfig config;
+  private final Optional<Path> controlSocket;
+  private final Function<NodeArray, AttachLock> attachLocks;
+  private final IntFunction<String> nodeNames;
+  private final Consumer<List<Endpoint>> whenServing;
+  private final Env env;
+  private final NbdExports exports = new NbdExports();
+  private final LunClaims claims = new LunClaims(exports);
+  private final List<NbdServer> servers = new CopyOnWriteArrayList<>();
+  private final PrivateExport privateExport = new PrivateExport();
+
+  /**
+   * @param controlSocket the node's control socket, beside which a node without NBD addresses opens
+   *     a private one
+   * @param attachLocks creates the lock that admits one attached host to an array
+   * @param nodeNames returns the name of a node of the cluster
+   * @param whenServing receives the {@link #addresses} as soon as clients can connect
+   */
+  public NbdFrontEnd(
+      NodeConfig config,
+      Optional<Path> controlSocket,
+      Function<NodeArray, AttachLock> attachLocks,
+      IntFunction<String> nodeNames,
+      Consumer<List<Endpoint>> whenServing,
+      Env env) {
+    this.config = config;
+    this.controlSocket = controlSocket;
+    this.attachLocks = attachLocks;
+    this.nodeNames = nodeNames;
+    this.whenServing = whenServing;
+    this.env = env;
+  }
+
+  /** Returns the record of the arrays that NBD clients may only read. */
+  public LunClaims claims() {
+    return claims;
+  }
+
+  @Override
+  public void serve(BooleanSupplier unwanted) throws IOException {
+    if (config.nbd().isEmpty()) {
+      controlSocket.ifPresent(path -> privateExport.open(path, exports, env));
+    } else {
+      var _ = listen(config.nbd().toArray(Endpoint[]::new));
+    }
+    whenServing.accept(addresses());
+  }
+
+  /** Starts an additional server for all arrays, and returns its actual addresses. */
+  public List<Endpoint> listen(Endpoint... addresses) throws IOException {
+    NbdServer server =
+        NbdServer.start(
+            NbdServerConfig.on(addresses).withTls(config.tls()).withAllowed(config.allowed()),
+            exports,
+            env);
+    servers.add(server);
+    return server.addresses();
+  }
+
+  @Override
+  public List<Endpoint> addresses() {
+    return servers.stream().flatMap(server -> server.addresses().stream()).toList();
+  }
+
+  /** Returns the {@link #addresses}, or the private socket if there are none. */
+  public List<Endpoint> attachAddresses() {
+    return servers.isEmpty() ? privateExport.addresses() : addresses();
+  }
+
+  @Override
+  public String readyWords() {
+    return " nbd=" + Joiner.on(',').join(addresses());
+  }
+
+  @Override
+  public void offer(NodeArray array) {
+    claims.export(
+        array.uuid(),
+        array.name(),
+        array.clients(),
+        attachLocks.apply(array),
+        array.shared().map(shared -> new SharedUsersLock(shared.lockspace(), nodeNames, env)));
+  }
+
+  @Override
+  public void withdraw(String array) throws InterruptedException {
+    exports.remove(array);
+  }
+
+  /** An attached host may hold data that it has not written yet. */
+  @Override
+  public void checkUnused(NodeArray array) throws IOException {
+    String name = array.name();
+    exports.awaitLeaving(name);
+    Optional<String> host = exports.connectedHost(name, env);
+    if (host.isPresent() && !isInUseElsewhere(array)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%1$s is not stopped: %2$s has it attached, and a file system there would wait for it; first, on %2$s: mirrorctl detach %1$s. If %2$s is dead, try again in 10 s"
+              .formatted(name, host.get()));
+    }
+  }
+
+  /** Another node may just have stopped it, too. */
+  private static boolean isInUseElsewhere(NodeArray array) throws IOException {
+    Optional<ClusterArray> shared = array.shared();
+    if (shared.filter(ClusterArray::isInUseElsewhere).isEmpty()) {
+      return false;
+    }
+    shared.get().catchUp();
+    return shared.get().isInUseElsewhere();
+  }
+
+  @Override
+  public Optional<String> attachedBy(String array) throws IOException {
+    exports.awaitLeaving(array);
+    return exports.attachedBy(array);
+  }
+
+  @Override
+  public void disconnectClients() throws IOException {
+    try (Closer inReverse = Closer.create()) {
+      servers.reversed().forEach(inReverse::register);
+      inReverse.register(privateExport);
+    }
+  }
+}
