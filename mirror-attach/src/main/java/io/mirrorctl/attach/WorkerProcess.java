@@ -7,6 +7,7 @@ import io.mirrorctl.attach.worker.ControlChannel;
 import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.process.OwnJava;
 import java.io.EOFException;
@@ -75,7 +76,7 @@ final class WorkerProcess {
               .redirectOutput(ProcessBuilder.Redirect.DISCARD)
               .start();
       var ready = Await.start(env.io(), () -> handshake(process, listener, config));
-      var _ = process.onExit().thenRun(() -> stopAccepting(listener));
+      Background.onSuccess(process.onExit(), _ -> stopAccepting(listener));
       Future<?> timeout = env.after(START_TIMEOUT, () -> kill(process.toHandle()));
       try {
         return Await.joined(ready);
@@ -140,7 +141,7 @@ final class WorkerProcess {
       CompletableFuture<?> detachRequested,
       Consumer<ControlChannel.Message> reports) {
     channel.send(ControlChannel.Type.SERVE, Integer.toString(preferredNode));
-    var _ = detachRequested.thenRun(() -> channel.send(ControlChannel.Type.DETACH, ""));
+    Background.onSuccess(detachRequested, _ -> channel.send(ControlChannel.Type.DETACH, ""));
     try {
       while (true) {
         reports.accept(channel.receive());

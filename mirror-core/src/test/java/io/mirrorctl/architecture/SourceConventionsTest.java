@@ -9,6 +9,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Function;
+import java.util.regex.MatchResult;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -40,6 +41,17 @@ class SourceConventionsTest {
         """;
 
     assertThat(brokenLogFormats(source)).hasSize(3);
+  }
+
+  @Test
+  void noCallbackIsRegisteredByDiscardingItsFuture() throws IOException {
+    Pattern discarded =
+        Pattern.compile("var _ =\\s[^;{>]*?\\.(thenAccept|thenRun|whenComplete)\\(");
+
+    assertThat(inMainSources(source -> discarded.matcher(source).results().map(MatchResult::group)))
+        .as("use Background.onSuccess or Background.onCompletion, which log a failed callback")
+        .allMatch(found -> found.startsWith("Background.java: "))
+        .hasSize(2);
   }
 
   private static Stream<String> brokenLogFormats(String source) {

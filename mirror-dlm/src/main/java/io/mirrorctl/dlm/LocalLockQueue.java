@@ -2,6 +2,7 @@ package io.mirrorctl.dlm;
 
 import static com.google.common.base.Preconditions.checkState;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.Grant;
@@ -281,8 +282,9 @@ final class LocalLockQueue {
   private void start(CompletableFuture<LockOutcome> started, @Nullable LockRequest request) {
     operation = started;
     submitted = request;
-    var _ =
-        started.whenComplete((outcome, failure) ->
+    Background.onCompletion(
+        started,
+        (outcome, failure) ->
             completed(
                 request, failure == null ? outcome : new LockOutcome.Halted(failure.toString())));
   }

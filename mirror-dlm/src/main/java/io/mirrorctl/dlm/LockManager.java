@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackProxies;
@@ -318,17 +319,15 @@ public final class LockManager implements AutoCloseable {
   private static void learn(
       ChannelSettings settings, Transaction transaction, CompletableFuture<Void> learnt) {
     try {
-      var _ =
-          settings
-              .first()
-              .apply(transaction)
-              .whenComplete((_, failure) -> {
-                if (failure == null) {
-                  learnt.complete(null);
-                } else {
-                  learnt.completeExceptionally(failure);
-                }
-              });
+      Background.onCompletion(
+          settings.first().apply(transaction),
+          (_, failure) -> {
+            if (failure == null) {
+              learnt.complete(null);
+            } else {
+              learnt.completeExceptionally(failure);
+            }
+          });
     } catch (RuntimeException e) {
       learnt.completeExceptionally(e);
     }
@@ -366,8 +365,9 @@ public final class LockManager implements AutoCloseable {
     try {
       return await(join, "joining lockspace " + name);
     } catch (IOException e) {
-      var _ =
-          join.thenAccept(late -> {
+      Background.onSuccess(
+          join,
+          late -> {
             if (late instanceof JoinOutcome.Joined(Lockspace lockspace)) {
               var _ = lockspace.leave(Lockspace.Leaving.CLEAN);
             }

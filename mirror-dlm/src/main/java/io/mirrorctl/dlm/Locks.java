@@ -3,6 +3,7 @@ package io.mirrorctl.dlm;
 import static com.google.common.base.Preconditions.checkState;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.ValueBlock;
@@ -160,6 +161,6 @@ public final class Locks implements AutoCloseable {
       closed = true;
       last = session;
     }
-    var _ = last.thenAccept(LockSession::close);
+    Background.onSuccess(last, LockSession::close);
   }
 }

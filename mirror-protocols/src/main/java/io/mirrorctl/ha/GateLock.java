@@ -1,6 +1,7 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.Grant;
@@ -175,7 +176,7 @@ final class GateLock {
 
   private boolean isDone(CompletableFuture<?> asked, long deadline) {
     var over = new CompletableFuture<Void>();
-    var _ = asked.whenComplete((_, _) -> over.complete(null));
+    Background.onCompletion(asked, (_, _) -> over.complete(null));
     Future<?> end =
         env.timer()
             .schedule(

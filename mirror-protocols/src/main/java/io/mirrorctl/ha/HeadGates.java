@@ -1,6 +1,7 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
@@ -102,14 +103,14 @@ public final class HeadGates implements Closeable {
   }
 
   private void lunsChanged() {
-    var _ =
-        luns.names()
-            .thenAccept(names ->
-                onLoss.forEach((array, restorer) -> {
-                  if (!names.contains(array.toString())) {
-                    env().ioWhenPossible(() -> restore(array, restorer));
-                  }
-                }));
+    Background.onSuccess(
+        luns.names(),
+        names ->
+            onLoss.forEach((array, restorer) -> {
+              if (!names.contains(array.toString())) {
+                env().ioWhenPossible(() -> restore(array, restorer));
+              }
+            }));
   }
 
   /**

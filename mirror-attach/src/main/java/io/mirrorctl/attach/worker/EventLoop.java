@@ -1,5 +1,6 @@
 package io.mirrorctl.attach.worker;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdUri;
@@ -188,8 +189,8 @@ final class EventLoop {
 
   /** Flushes the array, releases it and stops. Any thread may call this. */
   void detach() {
-    var _ =
-        attempted.thenRun(() -> post(() -> path.flush(success -> post(() -> release(success)))));
+    Background.onSuccess(
+        attempted, _ -> post(() -> path.flush(success -> post(() -> release(success)))));
   }
 
   private void release(boolean flushed) {

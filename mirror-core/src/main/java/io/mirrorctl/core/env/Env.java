@@ -50,7 +50,7 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-io-", 0)
               .daemon(true)
-              .uncaughtExceptionHandler(Env::report)
+              .uncaughtExceptionHandler(Background::report)
               .factory());
 
   private static final ScheduledExecutorService TIMER =
@@ -58,12 +58,8 @@ public record Env(
           Thread.ofPlatform()
               .name("mirror-timer")
               .daemon(true)
-              .uncaughtExceptionHandler(Env::report)
+              .uncaughtExceptionHandler(Background::report)
               .factory());
-
-  private static void report(Thread thread, Throwable failure) {
-    LOG.log(Level.ERROR, "a background task failed on thread " + thread.getName(), failure);
-  }
 
   /** With loops on threads of their own. */
   public Env(

@@ -1,18 +1,34 @@
 package io.mirrorctl.core.env;
 
 import java.util.concurrent.Future;
+import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
  * A single-threaded timer that passes the failures of its tasks to its thread's uncaught exception
  * handler, as an ordinary executor does. The JDK's timer only stores them in a future, which
- * callers that schedule background work never read.
+ * callers that schedule background work never read. A periodic task also runs again after a
+ * failure, whereas the JDK would cancel it.
  */
 final class ReportingTimer extends ScheduledThreadPoolExecutor {
   ReportingTimer(ThreadFactory threads) {
     super(1, threads);
+  }
+
+  @Override
+  public ScheduledFuture<?> scheduleAtFixedRate(
+      Runnable task, long initialDelay, long period, TimeUnit unit) {
+    return super.scheduleAtFixedRate(() -> Background.runLogged(task), initialDelay, period, unit);
+  }
+
+  @Override
+  public ScheduledFuture<?> scheduleWithFixedDelay(
+      Runnable task, long initialDelay, long delay, TimeUnit unit) {
+    return super.scheduleWithFixedDelay(
+        () -> Background.runLogged(task), initialDelay, delay, unit);
   }
 
   @Override

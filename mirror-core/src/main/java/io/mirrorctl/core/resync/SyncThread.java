@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -175,7 +176,7 @@ public final class SyncThread implements AutoCloseable {
     } finally {
       lock.unlock();
     }
-    var _ = request.result().whenComplete((_, _) -> cancelIfPending(request));
+    Background.onCompletion(request.result(), (_, _) -> cancelIfPending(request));
     return request.result();
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.callback;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -59,9 +60,8 @@ public final class Callbacks implements Executor {
   public <T> CompletableFuture<T> relay(CompletableFuture<T> source, Runnable withdraw) {
     var copy = new CallerFuture<T>(this, withdraw);
     Executor delivery = source.isDone() ? Runnable::run : this;
-    var _ =
-        source.whenComplete(
-            (value, failure) -> delivery.execute(() -> copy.deliver(value, failure)));
+    Background.onCompletion(
+        source, (value, failure) -> delivery.execute(() -> copy.deliver(value, failure)));
     return copy;
   }
 

@@ -15,6 +15,7 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -289,20 +290,19 @@ final class ArrayJoin {
     node.loop()
         .execute(() -> {
           var binding = new ChannelBinding(node.membership(), node.lockspaces(), events, inbox);
-          var _ =
-              binding
-                  .join(lockspace, settings, ANSWER_LIMIT)
-                  .whenComplete((result, failure) -> {
-                    if (result instanceof JoinOutcome.Joined(var joined)) {
-                      channel = binding.channel();
-                      deaths.start(joined.view());
-                    }
-                    if (failure == null) {
-                      outcome.complete(result);
-                    } else {
-                      outcome.completeExceptionally(failure);
-                    }
-                  });
+          Background.onCompletion(
+              binding.join(lockspace, settings, ANSWER_LIMIT),
+              (result, failure) -> {
+                if (result instanceof JoinOutcome.Joined(var joined)) {
+                  channel = binding.channel();
+                  deaths.start(joined.view());
+                }
+                if (failure == null) {
+                  outcome.complete(result);
+                } else {
+                  outcome.completeExceptionally(failure);
+                }
+              });
         });
     return Await.done(outcome, "joining the nodes that have %s in use".formatted(name));
   }

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
@@ -220,13 +221,11 @@ final class ClientDevice implements BlockDevice {
         exit.run();
         end();
         if (outcome instanceof Failed(DeviceException cause)) {
-          var _ =
-              outlookOf(cause)
-                  .thenAccept(found ->
-                      passed.ended(
-                          found == Outlook.NOBODY
-                              ? outcome
-                              : new Failed(told(cause, found, false))));
+          Background.onSuccess(
+              outlookOf(cause),
+              found ->
+                  passed.ended(
+                      found == Outlook.NOBODY ? outcome : new Failed(told(cause, found, false))));
         } else {
           passed.ended(outcome);
         }

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.SharedRanges.Visit;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.BlockingCallback;
 import io.mirrorctl.dlm.lock.Lock;
@@ -310,7 +311,7 @@ final class CoherentRange {
     boolean givesUp = mode == LockMode.NL;
     lock = givesUp ? Optional.empty() : Optional.of(current);
     CompletableFuture<LockOutcome> asking = givesUp ? current.unlock() : current.convert(mode);
-    var _ = asking.whenComplete((outcome, failure) -> done(mode, outcome, failure));
+    Background.onCompletion(asking, (outcome, failure) -> done(mode, outcome, failure));
   }
 
   private void done(LockMode mode, LockOutcome outcome, Throwable failure) {

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.Answer;
@@ -146,7 +147,7 @@ final class IncomingDisks {
   /** The adding node has not asked again. */
   private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
     if (underWay.remove(device, search)) {
-      var _ = search.thenAccept(this::close);
+      Background.onSuccess(search, this::close);
     }
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
 import io.mirrorctl.dlm.store.Bytes;
@@ -82,9 +83,8 @@ final class HeldLock implements Lock {
 
   @Override
   public void convert(LockRequest request, Consumer<LockOutcome> done) {
-    var _ =
-        convert(request)
-            .thenAccept(outcome -> member.onLoop(() -> member.tell(() -> done.accept(outcome))));
+    Background.onSuccess(
+        convert(request), outcome -> member.onLoop(() -> member.tell(() -> done.accept(outcome))));
   }
 
   @Override
@@ -140,7 +140,7 @@ final class HeldLock implements Lock {
     if (run.isPresent()) {
       CompletableFuture<RunOutcome> first = run.get().outcome();
       run.get().cancel();
-      var _ = first.thenAccept(_ -> unlock(value, done));
+      Background.onSuccess(first, _ -> unlock(value, done));
       return;
     }
     kept.arrived();
@@ -157,11 +157,11 @@ final class HeldLock implements Lock {
     } else {
       unlocking = true;
       sure = Optional.empty();
-      var _ =
+      Background.onSuccess(
           member
               .runs()
-              .begin(List.of(new Run.Work(this, new LockOp.Unlock(value), member.runs().next())))
-              .thenAccept(outcome -> done.complete(outcome.last()));
+              .begin(List.of(new Run.Work(this, new LockOp.Unlock(value), member.runs().next()))),
+          outcome -> done.complete(outcome.last()));
     }
   }
 

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Throwables;
 import com.google.common.collect.Maps;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
@@ -78,8 +79,9 @@ abstract class LoopTasks {
    * @param unknown if it is not known whether it was done
    */
   final <T> void answered(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
-    var _ =
-        future.whenComplete((answer, failure) ->
+    Background.onCompletion(
+        future,
+        (answer, failure) ->
             guarded(() -> {
               if (failure == null) {
                 then.accept(answer);

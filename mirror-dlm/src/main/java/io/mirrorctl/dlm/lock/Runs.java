@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Background;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
@@ -55,7 +56,7 @@ final class Runs {
                 number(
                     step.request(), mayKeep && member.keptLocks().mayKeep(lock, step.request()))));
       }
-      var _ = begin(works).thenAccept(outcome::complete);
+      Background.onSuccess(begin(works), outcome::complete);
     });
     return outcome;
   }

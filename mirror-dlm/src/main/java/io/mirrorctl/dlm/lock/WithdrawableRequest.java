@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.Callbacks;
 import java.util.ArrayList;
@@ -46,16 +47,15 @@ final class WithdrawableRequest<T> {
 
   private void start() {
     locks.forEach(lock -> before.put(lock, modeOf(lock)));
-    var _ =
-        request
-            .get()
-            .whenComplete((result, failure) -> {
-              if (failure == null) {
-                outcome.complete(result);
-              } else {
-                outcome.completeExceptionally(failure);
-              }
-            });
+    Background.onCompletion(
+        request.get(),
+        (result, failure) -> {
+          if (failure == null) {
+            outcome.complete(result);
+          } else {
+            outcome.completeExceptionally(failure);
+          }
+        });
   }
 
   /** Runs on the loop, so the cancellation cannot affect a different request. */

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.concurrent.CompletionStage;
@@ -36,7 +37,7 @@ final class OwnLoop implements Executor {
 
   /** Goes on where and when the stage completes: for stages of this loop. */
   <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
-    var _ = stage.whenComplete((result, failure) -> run(() -> next.accept(result, failure)));
+    Background.onCompletion(stage, (result, failure) -> run(() -> next.accept(result, failure)));
   }
 
   /** Goes on when the stage completes, for one that cannot fail. */
@@ -54,7 +55,8 @@ final class OwnLoop implements Executor {
 
   /** Goes on with a task of this loop, for a stage of somebody else. */
   <T> void then(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
-    var _ = stage.whenComplete((result, failure) -> execute(() -> next.accept(result, failure)));
+    Background.onCompletion(
+        stage, (result, failure) -> execute(() -> next.accept(result, failure)));
   }
 
   private void run(Runnable task) {

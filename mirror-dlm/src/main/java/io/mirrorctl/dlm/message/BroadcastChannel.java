@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackProxies;
 import io.mirrorctl.dlm.callback.Callbacks;
@@ -135,8 +136,9 @@ public final class BroadcastChannel implements LockspaceListener {
 
   private static void withdraw(Runnable cancel, CompletableFuture<?> outcome) {
     cancel.run();
-    var _ =
-        outcome.thenAccept(late -> {
+    Background.onSuccess(
+        outcome,
+        late -> {
           if (late instanceof Begun.Open(Transaction abandoned)) {
             var _ = abandoned.end();
           }
@@ -207,11 +209,9 @@ public final class BroadcastChannel implements LockspaceListener {
   private void letGo() {
     if (!releasing && sending.isIdle() && receiving.isArmed()) {
       releasing = true;
-      var _ =
-          state
-              .locks()
-              .release()
-              .whenComplete((_, _) -> state.onLoop(() -> state.end("the channel is closed")));
+      Background.onCompletion(
+          state.locks().release(),
+          (_, _) -> state.onLoop(() -> state.end("the channel is closed")));
     }
   }
 

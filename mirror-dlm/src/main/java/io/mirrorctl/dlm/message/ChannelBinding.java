@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.JoinOutcome;
@@ -112,10 +113,9 @@ public final class ChannelBinding {
 
   private void eject(int slot, Incarnation victim, String reason) {
     LOG.log(Level.WARNING, "lockspace {0}: {1} is ejected: {2}", name(), victim, reason);
-    var _ =
-        membership
-            .eject(victim, Membership.Vouch.NO, reason)
-            .thenAccept(result -> node.loop().hop(() -> asked(slot, victim, reason, result)));
+    Background.onSuccess(
+        membership.eject(victim, Membership.Vouch.NO, reason),
+        result -> node.loop().hop(() -> asked(slot, victim, reason, result)));
   }
 
   private void asked(int slot, Incarnation victim, String reason, ServiceResult result) {

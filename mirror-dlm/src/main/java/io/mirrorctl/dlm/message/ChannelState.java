@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.LockOutcome;
@@ -142,8 +143,9 @@ final class ChannelState {
 
   /** What a stage throws would be lost in its future: it is a bug and goes to the loop. */
   private <T> void then(CompletableFuture<T> stage, Consumer<T> next) {
-    var _ =
-        stage.whenComplete((value, error) ->
+    Background.onCompletion(
+        stage,
+        (value, error) ->
             onLoop(() -> {
               if (error != null) {
                 halt("the lock manager failed: " + error);

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -56,7 +57,7 @@ final class LockspaceLocks implements ChannelLocks {
   public CompletableFuture<ValueBlock> read(String resource) {
     CompletableFuture<ValueBlock> value = new CompletableFuture<>();
     // a read fails only when the lockspace is over, which is reported through its listener
-    var _ = lock(resource).read().thenAccept(value::complete);
+    Background.onSuccess(lock(resource).read(), value::complete);
     return value;
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.Set;
@@ -35,11 +36,8 @@ final class Watchdog {
             patience,
             () -> {
               look(of);
-              var _ =
-                  state
-                      .locks()
-                      .heldUpBy()
-                      .thenAccept(slots -> state.onLoop(() -> report(of, slots)));
+              Background.onSuccess(
+                  state.locks().heldUpBy(), slots -> state.onLoop(() -> report(of, slots)));
             });
   }
 

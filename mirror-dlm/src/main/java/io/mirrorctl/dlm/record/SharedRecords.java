@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.record;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
@@ -164,20 +165,19 @@ public final class SharedRecords {
     }
 
     private void commit(List<Op> ops, Consumer<CommitResult> then) {
-      var _ =
-          node.store()
-              .commit(ops)
-              .whenComplete((result, failure) -> {
-                if (failure == null) {
-                  then.accept(result);
-                } else if (OutcomeUnknownException.isIn(failure)) {
-                  // once a later commit is answered, this one does not come any more
-                  mayBeDone = true;
-                  var _ = node.loop().after(PAUSE, this::ask);
-                } else {
-                  outcome.completeExceptionally(failure);
-                }
-              });
+      Background.onCompletion(
+          node.store().commit(ops),
+          (result, failure) -> {
+            if (failure == null) {
+              then.accept(result);
+            } else if (OutcomeUnknownException.isIn(failure)) {
+              // once a later commit is answered, this one does not come any more
+              mayBeDone = true;
+              var _ = node.loop().after(PAUSE, this::ask);
+            } else {
+              outcome.completeExceptionally(failure);
+            }
+          });
     }
 
     private void answered(CommitResult result) {
@@ -216,18 +216,17 @@ public final class SharedRecords {
 
     /** Was it refused as it had been made before? */
     private void look(int index, Reason reason) {
-      var _ =
-          node.store()
-              .read(change.path())
-              .whenComplete((entry, failure) -> {
-                if (failure != null) {
-                  outcome.completeExceptionally(failure);
-                } else if (isShownBy(entry)) {
-                  outcome.complete(new PutOutcome.Done(next));
-                } else {
-                  refused(index, reason);
-                }
-              });
+      Background.onCompletion(
+          node.store().read(change.path()),
+          (entry, failure) -> {
+            if (failure != null) {
+              outcome.completeExceptionally(failure);
+            } else if (isShownBy(entry)) {
+              outcome.complete(new PutOutcome.Done(next));
+            } else {
+              refused(index, reason);
+            }
+          });
     }
 
     private boolean isShownBy(Optional<Entry> entry) {

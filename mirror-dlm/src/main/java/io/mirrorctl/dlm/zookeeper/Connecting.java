@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
@@ -85,7 +86,7 @@ final class Connecting {
               : ZooDefs.Ids.OPEN_ACL_UNSAFE;
       claim(connection, root, owner, diagnosis);
       var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
-      var _ = store.open().whenComplete(this::complete);
+      Background.onCompletion(store.open(), this::complete);
       opened = true;
       new EnsembleServers(configured, connection.session(), options, diagnosis).follow();
     } finally {

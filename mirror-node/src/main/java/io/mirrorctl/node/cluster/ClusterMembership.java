@@ -2,6 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
@@ -99,7 +100,7 @@ public final class ClusterMembership implements Closeable {
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
     this.incarnations = new Incarnations(config, self, servers, env, events, sequence);
     embedded.ifPresent(zookeeper -> {
-      var _ = zookeeper.ended().thenRun(this::zookeeperEnded);
+      Background.onSuccess(zookeeper.ended(), _ -> zookeeperEnded());
     });
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import java.lang.System.Logger.Level;
@@ -42,8 +43,8 @@ final class LeaveLimit implements AutoCloseable {
   }
 
   private void look() {
-    var _ =
-        node.membership().diagnostics().thenAccept(diagnostics -> heard(diagnostics.suspended()));
+    Background.onSuccess(
+        node.membership().diagnostics(), diagnostics -> heard(diagnostics.suspended()));
     end();
   }
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -151,8 +152,9 @@ final class TargetTurn implements Closeable {
       }
     } catch (IOException e) { // the servers are away
       why.addSuppressed(e);
-      var _ =
-          asked.thenAccept(late -> {
+      Background.onSuccess(
+          asked,
+          late -> {
             if (late instanceof LockOutcome.Granted) {
               var _ = lock.convert(before);
             }

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.server;
 import io.mirrorctl.cli.command.base.Serving;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EnsembleMember;
 import io.mirrorctl.node.answer.ExitCode;
@@ -42,18 +43,17 @@ public final class ZooKeeperCommand extends Subcommand {
     }
     // There is no shutdown hook: acknowledged changes are durable, and ZooKeeper's own exit status
     // must be preserved.
-    var _ =
-        member
-            .stopped()
-            .whenComplete((_, failure) -> {
-              console.fail(
-                  new Failure(
-                      ExitCode.FAILED,
-                      (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())
-                          + "; check the addresses and directories in "
-                          + file));
-              Serving.halt(ExitCode.FAILED.code());
-            });
+    Background.onCompletion(
+        member.stopped(),
+        (_, failure) -> {
+          console.fail(
+              new Failure(
+                  ExitCode.FAILED,
+                  (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())
+                      + "; check the addresses and directories in "
+                      + file));
+          Serving.halt(ExitCode.FAILED.code());
+        });
     Env env = Env.system();
     long deadline = env.millis() + JOIN_TIMEOUT.toMillis();
     while (!member.isRunning() || (!member.isServing() && env.millis() < deadline)) {

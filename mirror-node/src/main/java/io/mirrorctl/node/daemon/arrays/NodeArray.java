@@ -12,6 +12,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -70,7 +71,7 @@ public final class NodeArray {
     this.wasDegraded = status().degraded();
     shared()
         .ifPresent(array -> {
-          var _ = array.lost().thenRun(() -> lost = true);
+          Background.onSuccess(array.lost(), _ -> lost = true);
         });
   }
 

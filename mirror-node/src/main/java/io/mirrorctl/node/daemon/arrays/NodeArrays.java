@@ -6,6 +6,7 @@ import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
@@ -269,7 +270,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     array
         .shared()
         .ifPresent(shared -> {
-          var _ = shared.lost().thenAccept(why -> env.ioWhenPossible(() -> lost(array, why)));
+          Background.onSuccess(shared.lost(), why -> env.ioWhenPossible(() -> lost(array, why)));
           namesakes.ifPresent(Namesakes::changed);
         });
     return array;

@@ -5,6 +5,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLogRead;
 import io.mirrorctl.core.format.BitmapHeader;
@@ -279,7 +280,7 @@ public final class DiskSearch {
         .whenComplete((seen, _) -> {
           if (silence.equals(seen)) {
             silent.add(disk);
-            var _ = sight.whenComplete((_, _) -> silent.remove(disk));
+            Background.onCompletion(sight, (_, _) -> silent.remove(disk));
           }
         });
   }

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.nbd;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
@@ -258,7 +259,7 @@ final class SharedUsersLock implements WriterLock {
       inTheWay &= next != LockMode.CW;
       held = LockMode.NL; // also while less is asked for
       asked = Optional.of(next);
-      var _ = lock.convert(next).thenAccept(this::answered);
+      Background.onSuccess(lock.convert(next), this::answered);
     }
   }
 
