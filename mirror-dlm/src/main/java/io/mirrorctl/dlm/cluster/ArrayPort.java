@@ -10,11 +10,10 @@ import io.mirrorctl.core.array.ClusterPort.SetChange;
 import io.mirrorctl.core.array.ClusterPort.Work;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
-import java.util.BitSet;
 import java.time.Duration;
+import java.util.BitSet;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
@@ -28,7 +27,7 @@ final class ArrayPort implements ClusterPort {
   private final Slots slots;
   private final Token token;
   private final TakeoverCount deaths;
-  private final Runnable takeover;
+  private final RedoAgreement redo;
   private final Changes changes;
   private final InSyncRegistry registry;
   private final DiskPaths paths;
@@ -63,7 +62,7 @@ final class ArrayPort implements ClusterPort {
     this.slots = slots;
     this.token = token;
     this.deaths = deaths;
-    this.takeover = takeover;
+    this.redo = new RedoAgreement(lockspace, deaths, takeover);
     this.changes = changes;
     this.registry = registry;
     this.paths = paths;
@@ -173,18 +172,7 @@ final class ArrayPort implements ClusterPort {
 
   @Override
   public void redo(RedoUse use) throws IOException {
-    if (!Await.done(lockspace.agree(REDO, text(use)), "asking who has the array in use")) {
-      throw ArrayException.failed(
-          "the place for atomic writes can be made or given back only while no other node has the"
-              + " array in use; stop it there first, and assemble it again afterwards");
-    }
-    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
-      takeover.run(); // also from a node that has just stopped the array with bits set
-    }
-    if (use == RedoUse.CHANGING && deaths.answer() < 0) { // asked last, as nobody else can die now
-      throw ArrayException.failed(
-          "what a dead node has left in the array is still being put right; try again");
-    }
+    redo.change(use);
   }
 
   @Override

@@ -5,11 +5,10 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.lang.reflect.Proxy;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-class ArrayPortTest {
+class RedoAgreementTest {
   private final TakeoverCount deaths = new TakeoverCount();
 
   /** The other node dies while this one asks whether it is alone, and so it is. */
@@ -27,23 +26,8 @@ class ArrayPortTest {
   /** What it wrote atomically may be there in part, and the rest only in the redo area. */
   @Test
   void theRedoAreaStaysForTheTakeoverOfANodeThatDiesJustThen() {
-    var port =
-        new ArrayPort(
-            lockspace(),
-            null,
-            null,
-            deaths,
-            () -> {},
-            null,
-            null,
-            null,
-            null,
-            null,
-            null,
-            null,
-            null,
-            Optional.of(1L << 20));
+    var redo = new RedoAgreement(lockspace(), deaths, () -> {});
 
-    assertThatThrownBy(() -> port.redo(RedoUse.CHANGING)).hasMessageContaining("dead node");
+    assertThatThrownBy(() -> redo.change(RedoUse.CHANGING)).hasMessageContaining("dead node");
   }
 }
