@@ -399,8 +399,11 @@ public record AttachedArray(
       }
       unmount(env);
       server.ifPresent(ProcessHandle::destroy);
-    } else {
-      server.ifPresent(WorkerProcess::kill);
+    } else if (server.isPresent()) {
+      WorkerProcess.kill(server.get());
+      if (!Await.ends(server.get().onExit(), PATIENCE)) {
+        via.abort(directory(name), device, env);
+      }
     }
     if (server.isPresent()) {
       awaitEnd(server.get(), notes);
@@ -410,6 +413,9 @@ public record AttachedArray(
       try (var _ = lock.get()) {
         Optional<AttachedArray> left = find(name);
         if (left.isPresent()) { // its process was killed, now or before
+          if (force) {
+            left.get().via.abort(directory(name), left.get().device, env);
+          }
           for (MountPoint mount : left.get().mountPoints()) {
             HostProgram.run("umount", "--lazy", mount.path().toString());
           }

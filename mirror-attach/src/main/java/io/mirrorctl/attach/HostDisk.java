@@ -66,6 +66,11 @@ public enum HostDisk {
     }
 
     @Override
+    void abort(Path directory, Optional<Path> device, Env env) throws IOException {
+      disconnect(directory, device, true, env);
+    }
+
+    @Override
     boolean isPossible() {
       return HostProgram.exists("nbd-client") && isLoaded();
     }
@@ -160,6 +165,15 @@ public enum HostDisk {
       }
     }
 
+    @Override
+    void abort(Path directory, Optional<Path> device, Env env) throws IOException {
+      Path file = directory.resolve(FILE);
+      if (MountPoint.exists(file)) {
+        // This aborts the FUSE connection, although the loop device makes the unmount itself fail.
+        var _ = HostProgram.runToAnyEnd("umount", "--force", "--no-canonicalize", file.toString());
+      }
+    }
+
     // while it is open, the kernel takes it away when the last program closes it
     private void release(Path loop) throws IOException {
       try {
@@ -251,6 +265,12 @@ public enum HostDisk {
    */
   abstract void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
       throws IOException;
+
+  /**
+   * Fails all current and future requests, even if a process still holds the descriptor on which
+   * they arrive. That process may be stopped, or may itself be waiting for the device.
+   */
+  abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 
   /** Whether this host has what it takes. */
   abstract boolean isPossible();
