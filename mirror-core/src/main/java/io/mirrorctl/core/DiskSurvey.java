@@ -53,7 +53,8 @@ record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
             case SuperblockRead.Unsupported _ ->
                 members.add(disk); // Assembly explains the refusal.
             case SuperblockRead.Corrupt _ -> problems.add(disk + " has a corrupt superblock");
-            case SuperblockRead.Absent _ when isBlank(device) -> {
+            case SuperblockRead.Absent _
+                when isZero(device, 0, Math.min(BLANK_BYTES, device.sizeBytes())) -> {
               blank++;
               problems.add(disk + " is blank");
             }
@@ -76,9 +77,44 @@ record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
     }
   }
 
-  private static boolean isBlank(BlockDevice device) throws IOException {
-    ByteBuffer start = ByteBuffer.allocate((int) Math.min(BLANK_BYTES, device.sizeBytes()));
-    device.read(0, start);
-    return start.flip().equals(ByteBuffer.allocate(start.capacity()));
+  /**
+   * Checks that a disk contains only zeroes. Holes in a file are not read.
+   *
+   * @param maxBytes the most that may be read, because reading a large disk takes hours
+   * @throws ArrayException if the disk holds data or exceeds that limit
+   */
+  static void checkEmpty(Path disk, long maxBytes) throws IOException {
+    try (BlockDevice device = FileDevice.open(disk, new DeviceAccess.ReadOnly())) {
+      long offset = 0;
+      long allocated = 0;
+      while (offset < device.sizeBytes()) {
+        for (BlockDevice.Extent extent : device.extents(offset, device.sizeBytes() - offset)) {
+          allocated += extent.zero() ? 0 : extent.length();
+          if (allocated > maxBytes) {
+            throw ArrayException.refused(
+                "%s is too large to verify that it is blank; if it holds no data that you need, call LocalMirror.create once"
+                    .formatted(disk));
+          }
+          if (!extent.zero() && !isZero(device, offset, extent.length())) {
+            throw ArrayException.refused(
+                "%s holds other data; check the path, or call LocalMirror.create to overwrite it"
+                    .formatted(disk));
+          }
+          offset += extent.length();
+        }
+      }
+    }
+  }
+
+  private static boolean isZero(BlockDevice device, long offset, long length) throws IOException {
+    ByteBuffer zeroes = ByteBuffer.allocate((int) Math.min(length, BLANK_BYTES));
+    ByteBuffer content = ByteBuffer.allocate(zeroes.capacity());
+    for (long done = 0; done < length; done += content.limit()) {
+      device.read(offset + done, content.clear().limit((int) Math.min(length - done, BLANK_BYTES)));
+      if (!content.flip().equals(zeroes.limit(content.limit()))) {
+        return false;
+      }
+    }
+    return true;
   }
 }

@@ -47,6 +47,8 @@ public final class LocalMirror implements Mirror {
               "--readonly",
               "ArrayOptions.withReadOnly(true)"));
 
+  private static final long MAX_VERIFIED_BYTES = 16L << 30;
+
   private final MirrorArray array;
   private final SyncThread sync;
   private final BlockDevice device;
@@ -63,6 +65,9 @@ public final class LocalMirror implements Mirror {
    * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link
    * NewArray#withSizeBytes} specifies a size, they are created as sparse files. This method never
    * overwrites existing data. An existing array keeps its size and other settings.
+   *
+   * <p>A disk is blank if it contains only zeroes. This method reads at most 16 GiB of a disk to
+   * verify that, not counting holes in files. Use {@link #create} for larger disks.
    *
    * @throws ArrayException if a member is missing that has not been recorded as failed, or if the
    *     disks hold another array or other data
@@ -86,6 +91,9 @@ public final class LocalMirror implements Mirror {
       throw ArrayException.failed("there is no array to open read-only").after(survey.problems());
     }
     if (survey.allBlank()) {
+      for (Path disk : disks) {
+        DiskSurvey.checkEmpty(disk, MAX_VERIFIED_BYTES);
+      }
       return create(wanted, options);
     }
     if (wanted.sizeBytes() > 0 && disks.stream().allMatch(LocalMirror::isNewFile)) {
