@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.ShellWord;
@@ -37,8 +38,6 @@ import org.junit.jupiter.api.io.TempDir;
 /** Kills and replaces the worker process of an attached device. */
 @Tag("slow")
 class AttachWorkerIT {
-  private static final int KILLS = Integer.getInteger("attach.kills", 3);
-
   @TempDir static Path directory;
   private static ServedArray array;
   private static Path mountPoint;
@@ -145,14 +144,25 @@ class AttachWorkerIT {
 
   @Test
   void ext4SurvivesKillsAndUpgrades() throws Exception {
+    killAndUpgrade(3);
+  }
+
+  @Tag("nightly")
+  @Test
+  void ext4SurvivesOneHundredKills() throws Exception {
+    killAndUpgrade(100);
+  }
+
+  /** The node dies together with every tenth worker. */
+  private void killAndUpgrade(int kills) throws Exception {
     Tool.of("mkfs.ext4", "-qF", file("device")).run();
     Tool.of("mount", file("device"), mountPoint).run();
     try (var writer = new VerifyingWriter(mountPoint)) {
-      for (int i = 0; i < KILLS; i++) {
+      for (int i = 0; i < kills; i++) {
         writer.awaitProgress();
         ProcessHandle victim = worker();
         victim.destroyForcibly();
-        if (i == 1) {
+        if (i % 10 == 1) {
           array.node().kill();
           array.node().restart();
         }
@@ -181,6 +191,34 @@ class AttachWorkerIT {
     Tool.of("umount", mountPoint).run();
     Tool.of("e2fsck", "-fn", file("device")).run();
     assertThat(supervisor.terminate()).isZero();
+  }
+
+  @Test
+  void aForcedDetachFailsRequestsThatWaitForAnOrphanedWorker() throws Exception {
+    ProcessHandle orphan = worker();
+    try (var device = FileChannel.open(file("device"), StandardOpenOption.WRITE)) {
+      try {
+        Tool.of("sh", "-c", "kill -s STOP " + orphan.pid()).run();
+        supervisor.kill();
+        var flush =
+            Await.start(
+                Env.system().io(),
+                () -> {
+                  device.force(true);
+                  return true;
+                });
+
+        Tool.of(mirrorctl("detach", "v", "--force")).run();
+
+        assertThat(flush)
+            .failsWithin(GiveUp.AFTER)
+            .withThrowableThat()
+            .withMessageContaining("Input/output error");
+        assertThat(orphan.isAlive()).isTrue();
+      } finally {
+        orphan.destroyForcibly();
+      }
+    }
   }
 
   @Test

@@ -48,12 +48,22 @@ class LocksHistoryTest {
   @TempDir private Path directory;
   private final List<Worker> all = new ArrayList<>();
 
-  /** Use {@code -Drounds=N} for a longer run. */
   @Test
   void thereAreNoIncompatibleHoldersAndNoLeakedLocks() throws Exception {
+    runAndCheck(1);
+  }
+
+  @Tag("nightly")
+  @Test
+  void theSameHoldsAfterManyKillsAndExpiredSessions() throws Exception {
+    runAndCheck(Integer.getInteger("rounds", 20));
+  }
+
+  /** In each round, one session expires and one process is killed. */
+  private void runAndCheck(int rounds) throws Exception {
     try (var rig = new LocksRig(directory.resolve("zk"))) {
       var running = new ArrayDeque<>(List.of(start(rig), start(rig), start(rig)));
-      for (int round = 0; round < Integer.getInteger("rounds", 1); round++) {
+      for (int round = 0; round < rounds; round++) {
         for (Worker worker : running) {
           worker.awaitProgress();
         }

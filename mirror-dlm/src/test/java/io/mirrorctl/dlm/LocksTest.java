@@ -22,7 +22,9 @@ import java.lang.management.ManagementFactory;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
@@ -364,11 +366,22 @@ class LocksTest {
     }
   }
 
-  /** Use {@code -Dnames=100000} for a long run. */
   @Tag("slow")
   @Test
   void releasedNamesLeaveNoZnodesAndNoObjects() throws Exception {
-    int perThread = Integer.getInteger("names", 1600) / 32;
+    checkNoGrowth(1600, "io.mirrorctl.");
+  }
+
+  /** This many names also stand out among the JDK's objects and those of the ZooKeeper server. */
+  @Tag("nightly")
+  @Test
+  void oneHundredThousandNamesLeaveNothing() throws Exception {
+    checkNoGrowth(100_000, "");
+  }
+
+  private void checkNoGrowth(int names, String classPrefix) throws Exception {
+    Map<String, Long> before = liveObjects();
+    int perThread = names / 32;
     var threads =
         IntStream.range(0, 32)
             .mapToObj(thread ->
@@ -385,10 +398,19 @@ class LocksTest {
       thread.get();
     }
     await().until(() -> observer.children("/lockspaces/locks/locks").join().isEmpty());
-    await().pollInterval(Duration.ofSeconds(1)).until(() -> liveQueues() < 100);
+    await()
+        .pollInterval(Duration.ofSeconds(1))
+        .untilAsserted(() -> {
+          Map<String, Long> growth = liveObjects();
+          growth.replaceAll((type, count) -> count - before.getOrDefault(type, 0L));
+          growth.keySet().removeIf(type -> !type.startsWith(classPrefix));
+          growth.values().removeIf(count -> count < names / 4);
+          assertThat(growth).isEmpty();
+        });
   }
 
-  private static long liveQueues() throws Exception {
+  /** Returns the number of reachable instances of each class. */
+  private static Map<String, Long> liveObjects() throws Exception {
     Object histogram =
         ManagementFactory.getPlatformMBeanServer()
             .invoke(
@@ -396,10 +418,12 @@ class LocksTest {
                 "gcClassHistogram",
                 new Object[] {null},
                 new String[] {String[].class.getName()});
-    return Pattern.compile("(\\d+) +\\d+ +" + LocalLockQueue.class.getName() + "\\s")
+    Map<String, Long> counts = new HashMap<>();
+    Pattern.compile("\\d+: +(\\d+) +\\d+ +(\\S+)")
         .matcher(histogram.toString())
         .results()
-        .mapToLong(row -> Long.parseLong(row.group(1)))
-        .sum();
+        .forEach(row -> counts.merge(row.group(2), Long.parseLong(row.group(1)), Long::sum));
+    assertThat(counts).containsKey(Locks.class.getName());
+    return counts;
   }
 }
