@@ -9,15 +9,19 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -53,11 +57,15 @@ class AutomaticReAddCommandsTest {
   }
 
   private void start(boolean autoReAdd) throws Exception {
+    start(autoReAdd, ScanConfig.NONE);
+  }
+
+  private void start(boolean autoReAdd, ScanConfig scan) throws Exception {
     node =
         Node.start(
             NodeConfig.of("n")
                 .withSocket(directory.resolve("node.sock"))
-                .withScan(ScanConfig.NONE.withLast(directory.resolve("state/n.json")))
+                .withScan(scan.withLast(directory.resolve("state/n.json")))
                 .withAutoReAdd(autoReAdd),
             Env.system());
   }
@@ -131,6 +139,27 @@ class AutomaticReAddCommandsTest {
     done("assemble", "m", a, "--run");
     awaitDetail("deliberately started without it");
     done("re-add", "m", b, "--wait");
+  }
+
+  @Test
+  void aDiskThatAnAutomaticStartDidNotFindReturns() throws Exception {
+    done("assemble", "m", a, b);
+    UUID uuid = MdUuid.parse(run("detail", "m", "--json").json().get("uuid").asString());
+    Awaitility.await()
+        .atMost(GiveUp.AFTER)
+        .until(() ->
+            Files.exists(directory.resolve("state/n.json.failures").resolve(uuid.toString())));
+    done("stop", "m");
+    stop();
+    // The search now misses b, like a disk that appears while the array is starting.
+    Files.delete(directory.resolve("state/n.json"));
+    var wanted = new WantedArray("m", List.of(), Optional.of(uuid), true, false, false);
+    start(true, new ScanConfig(List.of(a.toString()), List.of(wanted)));
+
+    done("assemble", "--scan");
+
+    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
+    done("re-add", "m", b); // This succeeds only for a member that was missing and has returned.
   }
 
   @Test

@@ -13,6 +13,15 @@ public interface DiskLocator {
    */
   Optional<DiskId> probe(DiskId disk);
 
+  /**
+   * Finds a member that was missing when the array started because an operator left it out.
+   *
+   * @return empty if the disk is unavailable, or if the start was meant to include it
+   */
+  default Optional<DiskId> findExcluded(DiskId disk) {
+    return Optional.empty();
+  }
+
   /** Opens a disk for the array and passes it to the action. It is closed if the action throws. */
   void open(String name, Action action) throws IOException;
 

@@ -3,17 +3,14 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Silent;
-import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.time.Duration;
-import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -28,6 +25,7 @@ class DiskServerLossTest {
   private final Simulation simulation = new Simulation(6);
   private final World world =
       new World(Profile.find("cut-way").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private final SimulatedDiskServers servers = new SimulatedDiskServers(world);
   private SharedDisk disk;
   private List<SharedDisk> otherDisks;
 
@@ -54,53 +52,16 @@ class DiskServerLossTest {
     return world.bitmaps().isInSync(member);
   }
 
-  private static Stream<ShutdownListener> listeners(Host host, SharedDisk member) {
-    return host.life().stream()
-        .flatMap(life -> member.pathsOf(life).stream())
-        .flatMap(path -> path.shutdownListener().stream());
-  }
-
-  /** Announces a shutdown to every node once, and returns their votes. */
-  private Set<Vote> announce(List<SharedDisk> disks) {
-    Set<Vote> votes = EnumSet.noneOf(Vote.class);
-    for (Host host : world.hosts()) {
-      host.life()
-          .ifPresent(life -> {
-            var _ =
-                life.ask(() ->
-                    votes.addAll(
-                        disks.stream()
-                            .flatMap(member -> listeners(host, member))
-                            .map(ShutdownListener::announced)
-                            .toList()));
-          });
-    }
-    simulation.run(Duration.ofMillis(50));
-    return votes;
-  }
-
   private void awaitVote(List<SharedDisk> disks, Vote vote, Duration limit) {
     long end = simulation.nanos() + limit.toNanos();
-    while (!announce(disks).equals(Set.of(vote))) {
+    while (!servers.announce(disks).equals(Set.of(vote))) {
       assertThat(simulation.nanos()).as("all nodes vote %s in time", vote).isLessThan(end);
     }
   }
 
   private void shutDown(List<SharedDisk> disks) {
     awaitVote(disks, Vote.PROCEED, Timeouts.DISK_RELEASE);
-    disks.forEach(member -> disconnect(world.hosts(), member));
-  }
-
-  private static void disconnect(List<Host> hosts, SharedDisk member) {
-    for (Host host : hosts) {
-      host.ways().clog(member);
-      host.ways().notice(member);
-      listeners(host, member).forEach(ShutdownListener::ended);
-    }
-  }
-
-  private void restart(SharedDisk member) {
-    world.hosts().forEach(host -> host.ways().restore(member));
+    disks.forEach(member -> servers.disconnect(world.hosts(), member));
   }
 
   @Test
@@ -113,7 +74,7 @@ class DiskServerLossTest {
 
   @Test
   void aReleaseSurvivesTheDeathOfANode() {
-    var _ = announce(List.of(disk));
+    var _ = servers.announce(List.of(disk));
     world.hosts().getFirst().crash();
     shutDown(List.of(disk));
 
@@ -139,18 +100,18 @@ class DiskServerLossTest {
   void theLastCopyIsKeptUntilAReturningDiskIsRebuilt() {
     shutDown(otherDisks);
     assertServes(world.hosts(), LIMIT);
-    restart(otherDisks.getFirst());
+    servers.restart(otherDisks.getFirst());
 
     awaitVote(List.of(disk), Vote.PROCEED, LIMIT);
 
     assertThat(isInSync(otherDisks.getFirst())).as("another copy is current").isTrue();
-    disconnect(world.hosts(), disk);
+    servers.disconnect(world.hosts(), disk);
     assertServes(world.hosts(), Timeouts.RECONNECT);
   }
 
   @Test
   void aDeadServerIsFailedAfterOneTimeout() {
-    disconnect(world.hosts(), disk);
+    servers.disconnect(world.hosts(), disk);
     simulation.run(TIMEOUT.minusSeconds(1));
     assertThat(isInSync(disk)).isTrue();
 
@@ -161,7 +122,7 @@ class DiskServerLossTest {
   @Test
   void aHostThatDiesWithANodeAndADiskCostsOneTimeout() {
     world.hosts().getFirst().crash();
-    disconnect(world.hosts(), disk);
+    servers.disconnect(world.hosts(), disk);
     simulation.run(TIMEOUT.minusSeconds(1));
 
     assertServes(world.hosts().subList(1, world.hosts().size()), Duration.ofSeconds(4));
@@ -175,7 +136,7 @@ class DiskServerLossTest {
             simulation.runUntil(
                 () -> !lockspace.view().slotsIn(SlotState.NeedsTakeover.class).isEmpty(), LIMIT))
         .isTrue();
-    disconnect(world.hosts(), disk);
+    servers.disconnect(world.hosts(), disk);
     simulation.run(TIMEOUT.minusSeconds(1));
 
     assertServes(world.hosts().subList(1, world.hosts().size()), Duration.ofSeconds(4));
@@ -185,7 +146,7 @@ class DiskServerLossTest {
   void aServerThatAnotherNodeReachesIsNotFailed() {
     Host host = world.hosts().getFirst();
     host.ways().inDisk(disk, true);
-    disconnect(List.of(host), disk);
+    servers.disconnect(List.of(host), disk);
     simulation.run(TIMEOUT.plusSeconds(5));
 
     assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
@@ -193,7 +154,7 @@ class DiskServerLossTest {
 
   @Test
   void aZooKeeperOutageAddsOnlyAShortGracePeriod() {
-    disconnect(world.hosts(), disk);
+    servers.disconnect(world.hosts(), disk);
     simulation.run(TIMEOUT.minusSeconds(2));
     world.servers().stop();
     assertThat(
@@ -212,11 +173,11 @@ class DiskServerLossTest {
 
   @Test
   void anOutageOfAllServersFailsNoDisk() {
-    world.disks().forEach(member -> disconnect(world.hosts(), member));
+    world.disks().forEach(member -> servers.disconnect(world.hosts(), member));
     simulation.run(TIMEOUT.plusSeconds(4));
-    restart(disk);
+    servers.restart(disk);
     simulation.run(Duration.ofSeconds(1));
-    otherDisks.forEach(this::restart);
+    otherDisks.forEach(servers::restart);
     assertServes(world.hosts(), LIMIT);
 
     assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);

@@ -37,6 +37,7 @@ import java.util.stream.Stream;
  */
 public final class NodeArray {
   private final NodeRequest.Assemble request;
+  private final boolean foundByUuid;
   private final Mirror mirror;
   private final UUID uuid;
   private final MeteredDevice clients;
@@ -58,9 +59,16 @@ public final class NodeArray {
 
   /**
    * @param request that it was assembled by
+   * @param foundByUuid see {@link #wasFoundByUuid}
    * @param notices what people should know about the disks that it was assembled from
    */
-  NodeArray(NodeRequest.Assemble request, Mirror mirror, List<String> notices, Ticker ticker) {
+  NodeArray(
+      NodeRequest.Assemble request,
+      boolean foundByUuid,
+      Mirror mirror,
+      List<String> notices,
+      Ticker ticker) {
+    this.foundByUuid = foundByUuid;
     this.request = request;
     this.mirror = mirror;
     this.uuid = mirror.array().status().uuid();
@@ -100,6 +108,11 @@ public final class NodeArray {
 
   public UUID uuid() {
     return uuid;
+  }
+
+  /** Returns whether the node searched for all members, instead of using an operator's list. */
+  boolean wasFoundByUuid() {
+    return foundByUuid;
   }
 
   /** Whether its superblocks know it by the name that it has here. */

@@ -264,7 +264,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       LOG.log(Level.INFO, "{0} starts as a coherent array, as on the other nodes", now.array());
       return start(asked.withCoherent(true), now.withCoherent(true), wanted, mode);
     }
-    NodeArray array = offer(asked, mirror, notices);
+    NodeArray array = offer(asked, wanted.isPresent(), mirror, notices);
     away.remove(array.name());
     events.tell(Events.assembled(events.now(), array.name()));
     array
@@ -277,9 +277,10 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /** Lets people and NBD clients use an array that has started. It is stopped if that fails. */
-  private NodeArray offer(NodeRequest.Assemble asked, Mirror mirror, List<String> notices) {
+  private NodeArray offer(
+      NodeRequest.Assemble asked, boolean foundByUuid, Mirror mirror, List<String> notices) {
     try {
-      NodeArray array = new NodeArray(asked, mirror, notices, env.ticker());
+      NodeArray array = new NodeArray(asked, foundByUuid, mirror, notices, env.ticker());
       follow(array);
       before.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));

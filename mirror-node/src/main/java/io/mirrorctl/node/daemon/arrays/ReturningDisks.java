@@ -80,6 +80,14 @@ public final class ReturningDisks {
           Stream.concat(array.request().disks().stream(), config.scan().disks().stream()), disk);
     }
 
+    /** A disk that the start looked for has merely returned a moment too late. */
+    @Override
+    public Optional<DiskId> findExcluded(DiskId disk) {
+      return array.wasFoundByUuid()
+          ? Optional.empty()
+          : probe(disk).filter(found -> !array.request().disks().contains(found.name()));
+    }
+
     /** Devices can be renamed, but a file under a name that nobody configured is a copy. */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

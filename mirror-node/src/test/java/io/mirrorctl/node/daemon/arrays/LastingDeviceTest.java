@@ -65,7 +65,7 @@ class LastingDeviceTest {
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
     var mirror = LocalMirror.assemble(disks.toArray(Path[]::new));
-    return new NodeArray(request, mirror, List.of(), Env.system().ticker());
+    return new NodeArray(request, false, mirror, List.of(), Env.system().ticker());
   }
 
   @BeforeEach

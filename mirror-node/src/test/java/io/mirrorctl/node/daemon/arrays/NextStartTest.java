@@ -44,7 +44,7 @@ class NextStartTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      var array = new NodeArray(request, mirror, List.of(), real.ticker());
+      var array = new NodeArray(request, false, mirror, List.of(), real.ticker());
       next.changed(array);
       AttachLock lock = next.attachLock(array);
       assertThat(lock.take(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {})).isEmpty();
@@ -76,7 +76,7 @@ class NextStartTest {
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
-      next.changed(new NodeArray(request, mirror, List.of(), real.ticker()));
+      next.changed(new NodeArray(request, false, mirror, List.of(), real.ticker()));
       Awaitility.await().until(() -> last.of("vol").isPresent());
     }
   }

@@ -184,6 +184,12 @@ public final class AutomaticReAdd {
         outcome = manual(disk, cause.description());
       } else if (!enabled) {
         outcome = manual(disk, "auto-re-add is off");
+      } else if (cluster.isShared() && isUnplugged(set, disk)) {
+        outcome =
+            manual(
+                disk,
+                "it was unplugged from this host; reconnect it, and then run %s and %s"
+                    .formatted(command("remove", disk), command("re-add", disk)));
       } else {
         outcome = advance(disk, history.orElseThrow(), locator);
       }
@@ -192,6 +198,11 @@ public final class AutomaticReAdd {
     publish(next.build());
     removeSuperseded(set);
     reconciledEvents = set.events();
+  }
+
+  /** The nodes of a shared array cannot reopen a member without removing it first. */
+  private static boolean isUnplugged(MemberSet set, DiskId disk) {
+    return set.find(disk.uuid()).filter(leg -> leg.member().isUnplugged()).isPresent();
   }
 
   /** Returns the faulty members, and the missing ones that could fill a vacant role. */

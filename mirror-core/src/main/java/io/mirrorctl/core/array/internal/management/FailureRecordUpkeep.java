@@ -72,11 +72,11 @@ public final class FailureRecordUpkeep {
                     || entry.failure().before() > members.current().events()));
     for (int number : missingAtStart) {
       DiskId disk = record.diskWithNumber(number);
-      Optional<DiskId> available = locator.probe(disk);
+      Optional<DiskId> excluded = locator.findExcluded(disk);
       FailureCause cause =
-          forced || available.isPresent() ? FailureCause.EXCLUDED : FailureCause.UNREACHABLE;
+          forced || excluded.isPresent() ? FailureCause.EXCLUDED : FailureCause.UNREACHABLE;
       journal.report(
-          available.orElse(disk), new DiskFailure(cause, eventsAtStart - 1, eventsAtStart + 1));
+          excluded.orElse(disk), new DiskFailure(cause, eventsAtStart - 1, eventsAtStart + 1));
     }
   }
 

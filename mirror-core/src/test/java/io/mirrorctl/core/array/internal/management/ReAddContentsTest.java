@@ -15,6 +15,7 @@ import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.member.Candidate;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -24,8 +25,10 @@ import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -134,6 +137,33 @@ class ReAddContentsTest {
                   || array.reAdd().status().stream()
                       .anyMatch(status -> status.reason().contains("snapshot")));
       assertThat(disk.count(SimOperation.Kind.WRITE)).as("the disk stays out").isEqualTo(writes);
+    }
+  }
+
+  @Test
+  void anUnpluggedMemberOfASharedArrayNamesTheCommandsThatItNeeds() throws Exception {
+    List<SimDisk> disks = SharedRig.clustered(2);
+    var unplugged = new AtomicBoolean();
+    DiskSharers.Wire wire =
+        (disk, _) ->
+            new ForwardingDevice(disk) {
+              @Override
+              public Optional<String> trouble() {
+                return Optional.of(disk.name() + DeviceException.UNPLUGGED)
+                    .filter(_ -> unplugged.get() && disk.equals(disks.get(1)));
+              }
+            };
+    try (var cluster = new DiskSharers(disks, Env.system(), wire)) {
+      MirrorArray array = cluster.join().array();
+      unplugged.set(true);
+      disks.get(1).inject(SimFault.everything(IoFailure.GONE));
+      write(array, 1, 1);
+
+      new ReAddRig().start(array);
+      SharedRig.awaitThat("a decision", () -> !array.reAdd().status().isEmpty());
+
+      assertThat(array.reAdd().status().getFirst().reason())
+          .contains("unplugged", "mirrorctl remove", "mirrorctl re-add");
     }
   }
 

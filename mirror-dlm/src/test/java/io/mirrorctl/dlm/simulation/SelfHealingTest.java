@@ -1,0 +1,177 @@
+package io.mirrorctl.dlm.simulation;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.simulation.Moments.Moment;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.LongStream;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/**
+ * Checks the liveness of a cluster whose disks are on disk servers. Once the faults end, {@link
+ * World#end} requires that the array regains full redundancy without a command and has lost
+ * nothing.
+ */
+@Tag("slow")
+@ExtendWith(Silent.class)
+class SelfHealingTest {
+  private static final Duration LIMIT = Duration.ofMinutes(2);
+
+  /** The failures that can interrupt an automatic re-add. */
+  enum SecondFailure {
+    INITIATOR_DIES,
+    PEER_DIES,
+    BLACKOUT,
+    SOURCE_DISCONNECTS,
+    TARGET_DISCONNECTS
+  }
+
+  private Simulation simulation;
+  private World world;
+  private SimulatedDiskServers servers;
+
+  private void begin(long seed) throws IOException {
+    Profile base = Profile.find("unattended").orElseThrow();
+    var profile =
+        new Profile(
+            "unattended-remote",
+            ImmutableList.of(
+                Fault.OUTAGE,
+                Fault.CUT_WAY,
+                Fault.KILL,
+                Fault.PAUSE,
+                Fault.EXPIRE,
+                Fault.NO_SERVERS,
+                Fault.LEAVE,
+                Fault.POWER_CUT),
+            base.moments(),
+            base.load(),
+            base.pace(),
+            base.isNew(),
+            base.startsRequests());
+    simulation = new Simulation(seed);
+    world = new World(profile, simulation, RunTrace.unread(simulation));
+    servers = new SimulatedDiskServers(world);
+    world.begin();
+    assertThat(simulation.runUntil(() -> world.hosts().stream().allMatch(Host::hasServed), LIMIT))
+        .isTrue();
+    simulation.run(Duration.ofSeconds(2)); // The nodes agree on the automatic re-add.
+  }
+
+  static LongStream seeds() {
+    return Seeds.of(60);
+  }
+
+  @ParameterizedTest
+  @MethodSource("seeds")
+  void redundancyReturnsAfterRandomFaults(long seed) throws IOException {
+    begin(seed);
+    world.live();
+    world.end();
+  }
+
+  @ParameterizedTest
+  @MethodSource("seeds")
+  void redundancyReturnsAfterOverlappingReboots(long seed) throws IOException {
+    begin(seed);
+    for (int i = 0; i < 4; i++) {
+      int number =
+          simulation.random().nextInt(Math.min(world.hosts().size(), world.disks().size()));
+      Host host = world.hosts().get(number);
+      SharedDisk disk = world.disks().get(number);
+      if (simulation.random().nextBoolean()) {
+        announceShutdown(disk);
+      }
+      host.crash();
+      servers.disconnect(world.hosts(), disk);
+      simulation.after(
+          upTo(25),
+          () -> {
+            servers.restart(disk);
+            host.restart();
+          });
+      simulation.run(upTo(20));
+    }
+    world.end();
+  }
+
+  private void announceShutdown(SharedDisk disk) {
+    long end = simulation.nanos() + Timeouts.DISK_RELEASE.toNanos();
+    Set<Vote> votes;
+    do {
+      votes = servers.announce(List.of(disk));
+    } while (!Set.of(Vote.PROCEED).containsAll(votes) && simulation.nanos() < end);
+  }
+
+  private Duration upTo(int seconds) {
+    return Duration.ofMillis(simulation.random().nextInt(1000 * seconds));
+  }
+
+  static Stream<Arguments> secondFailures() {
+    return Seeds.of(24)
+        .boxed()
+        .flatMap(
+            seed -> Stream.of(SecondFailure.values()).map(failure -> Arguments.of(failure, seed)));
+  }
+
+  /** The seed selects the step: one of the superblock writes of the re-add, or of the rebuild. */
+  @ParameterizedTest
+  @MethodSource("secondFailures")
+  void redundancyReturnsAfterASecondFailureDuringTheReAdd(SecondFailure failure, long seed)
+      throws IOException {
+    begin(seed);
+    SharedDisk target = world.disks().getFirst();
+    announceShutdown(target);
+    servers.disconnect(world.hosts(), target);
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(world.bitmaps().isInUse(target)).isFalse();
+
+    var struck = new AtomicBoolean();
+    int step = Math.floorMod(seed, 6);
+    world
+        .moments()
+        .await(
+            Optional.empty(),
+            step == 5 ? Moment.FILLING : Moment.CHANGE,
+            1 + step % 5,
+            host -> {
+              struck.set(true);
+              strike(failure, host, target);
+            });
+    servers.restart(target);
+
+    assertThat(simulation.runUntil(struck::get, LIMIT)).as("the disk is re-added").isTrue();
+    simulation.run(upTo(40));
+    world.end();
+  }
+
+  private void strike(SecondFailure failure, Host initiator, SharedDisk target) {
+    switch (failure) {
+      case INITIATOR_DIES -> initiator.crash();
+      case PEER_DIES ->
+          world.hosts().stream()
+              .filter(host -> host != initiator)
+              .findFirst()
+              .orElseThrow()
+              .crash();
+      case BLACKOUT -> world.powerCut();
+      case SOURCE_DISCONNECTS -> servers.disconnect(world.hosts(), world.disks().getLast());
+      case TARGET_DISCONNECTS -> servers.disconnect(world.hosts(), target);
+    }
+  }
+}

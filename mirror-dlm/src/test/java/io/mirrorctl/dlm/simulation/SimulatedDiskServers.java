@@ -1,0 +1,49 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.block.ShutdownListener;
+import io.mirrorctl.core.block.ShutdownListener.Vote;
+import java.time.Duration;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/** Stops and starts the disk servers of a simulated cluster. */
+record SimulatedDiskServers(World world) {
+  private static Stream<ShutdownListener> listeners(Host host, SharedDisk member) {
+    return host.life().stream()
+        .flatMap(life -> member.pathsOf(life).stream())
+        .flatMap(path -> path.shutdownListener().stream());
+  }
+
+  /** Announces a shutdown to every node once, and returns their votes. */
+  Set<Vote> announce(List<SharedDisk> disks) {
+    Set<Vote> votes = EnumSet.noneOf(Vote.class);
+    for (Host host : world.hosts()) {
+      host.life()
+          .ifPresent(life -> {
+            var _ =
+                life.ask(() ->
+                    votes.addAll(
+                        disks.stream()
+                            .flatMap(member -> listeners(host, member))
+                            .map(ShutdownListener::announced)
+                            .toList()));
+          });
+    }
+    world.simulation().run(Duration.ofMillis(50));
+    return votes;
+  }
+
+  void disconnect(List<Host> hosts, SharedDisk member) {
+    for (Host host : hosts) {
+      host.ways().clog(member);
+      host.ways().notice(member);
+      listeners(host, member).forEach(ShutdownListener::ended);
+    }
+  }
+
+  void restart(SharedDisk member) {
+    world.hosts().forEach(host -> host.ways().restore(member));
+  }
+}
