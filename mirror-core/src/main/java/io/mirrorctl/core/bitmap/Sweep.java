@@ -99,6 +99,10 @@ final class Sweep {
       }
       if (slot.isTraced()) {
         slot.advance(); // a member with this trace has what was flushed
+        if (!storage.clearableAtEvents().equals(events)) {
+          // A member that was failed meanwhile lacks this trace, and would look like a snapshot.
+          return OptionalLong.empty();
+        }
         slot.clearsBehindTrace();
       }
       if (slot.isTraced() || !slot.isClearedAtLeast(events.getAsLong())) {

@@ -17,6 +17,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
@@ -53,6 +54,11 @@ public final class NodeDisk implements VolatileDevice {
   public NodeDisk remote() {
     remote = true;
     return this;
+  }
+
+  @Override
+  public Optional<String> trouble() {
+    return leased.trouble();
   }
 
   @Override

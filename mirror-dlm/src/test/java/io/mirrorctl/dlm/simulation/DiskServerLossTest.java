@@ -73,6 +73,19 @@ class DiskServerLossTest {
   }
 
   @Test
+  void aDiskIsNotReleasedBesideANodeOfAnEarlierRelease() {
+    Host old = world.hosts().getLast();
+    old.actAsEarlierRelease(true);
+    old.kill();
+    old.restart();
+    assertServes(world.hosts(), LIMIT);
+
+    shutDown(List.of(disk));
+
+    assertThat(world.disks()).as("all disks stay in sync").allMatch(this::isInSync);
+  }
+
+  @Test
   void aReleaseSurvivesTheDeathOfANode() {
     var _ = servers.announce(List.of(disk));
     world.hosts().getFirst().crash();

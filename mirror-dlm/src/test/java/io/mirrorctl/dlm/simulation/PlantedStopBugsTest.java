@@ -86,6 +86,42 @@ class PlantedStopBugsTest {
   }
 
   @Test
+  void aReleaseWithoutAnAutomaticReturnIsFound() throws Exception {
+    PlantedBug.of(
+            "a disk is released although it will not be re-added",
+            "core/array/internal/membership/PlannedStops",
+            "&& reAddsByBitmap.getAsBoolean()",
+            "")
+        .assertFoundBy(
+            "dlm.simulation.DiskServerLossTest#aDiskIsNotReleasedBesideANodeOfAnEarlierRelease",
+            "all disks stay in sync");
+  }
+
+  @Test
+  void aVacantSlotWithoutATraceIsFound() throws Exception {
+    PlantedBug.of(
+            "a returning disk gets no traces in vacant slots",
+            "core/array/internal/metadata/SlotStorage",
+            "vacant, traces[number]",
+            "vacant, Trace.NONE")
+        .assertFoundBy(
+            "core.array.internal.management.ReAddContentsTest#aVacantSlotDoesNotMakeADiskLookLikeASnapshot",
+            "copied chunks");
+  }
+
+  @Test
+  void aTraceThatAFailedDiskMissedIsFound() throws Exception {
+    PlantedBug.of(
+            "a sweep requires a trace that a failed disk has missed",
+            "core/bitmap/Sweep",
+            "slot.advance();",
+            "slot.advance(); slot.clearsBehindTrace();")
+        .assertFoundBy(
+            "core.array.internal.management.ReAddContentsTest#aFailureDuringASweepDoesNotMakeADiskLookLikeASnapshot",
+            "copied chunks");
+  }
+
+  @Test
   void anIgnoredLeaseVersionIsFound() throws Exception {
     PlantedBug.of(
             "a renewal that was missed during a reconnection is ignored",

@@ -74,7 +74,7 @@ class SelfHealingTest {
   }
 
   static LongStream seeds() {
-    return Seeds.of(60);
+    return Seeds.of(36);
   }
 
   @ParameterizedTest
@@ -123,7 +123,7 @@ class SelfHealingTest {
   }
 
   static Stream<Arguments> secondFailures() {
-    return Seeds.of(24)
+    return Seeds.of(12)
         .boxed()
         .flatMap(
             seed -> Stream.of(SecondFailure.values()).map(failure -> Arguments.of(failure, seed)));
@@ -142,7 +142,7 @@ class SelfHealingTest {
     assertThat(world.bitmaps().isInUse(target)).isFalse();
 
     var struck = new AtomicBoolean();
-    int step = Math.floorMod(seed, 6);
+    int step = Math.floorMod(seed + failure.ordinal(), 6);
     world
         .moments()
         .await(

@@ -59,10 +59,19 @@ public final class FailureJournal {
     for (Leg leg : before.notFaulty()) {
       Member member = leg.member();
       if (after.find(member).filter(Leg::isFaulty).isPresent()) {
-        report(
-            member.id(), new DiskFailure(member.failureCause(), before.events(), after.events()));
+        reportFailure(member, before.events(), after.events());
       }
     }
+  }
+
+  /**
+   * Queues a report for a member that is failed between these event counts. Its own count can be
+   * far lower, because a takeover skips counts without writing to a member that is about to be
+   * failed.
+   */
+  public void reportFailure(Member member, long before, long after) {
+    long lastWritten = Math.min(before, member.superblock().events());
+    report(member.id(), new DiskFailure(member.failureCause(), lastWritten, after));
   }
 
   /** Stores the queued reports, or keeps them for the next update if that fails. */

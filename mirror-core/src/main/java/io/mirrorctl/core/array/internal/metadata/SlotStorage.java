@@ -176,18 +176,40 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Empties the slots that no node writes on a member that is not in sync.
+   * Empties the slots that no node writes on a member that is not in sync. They get the traces of
+   * the in-sync members, without which the member would look like a snapshot after its next
+   * failure.
    *
    * @param inUse the slots of other nodes
    */
   void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
     BitmapArea area = area(member.superblock(), geometry, own.slots());
     BitmapHeader vacant = own.toBuilder().events(0).eventsCleared(0).build();
+    Trace[] traces = inSyncTraces(own.slots());
     for (int number = 0; number < own.slots(); number++) {
       if (number != slot && !inUse.contains(number)) {
-        EmptySlot.write(member.device(), area, number, vacant);
+        EmptySlot.write(member.device(), area, number, vacant, traces[number]);
       }
     }
+  }
+
+  /**
+   * An error of an in-sync member must not fail the new one. It only costs a full rebuild later.
+   */
+  private Trace[] inSyncTraces(int slots) {
+    var traces = new Trace[slots];
+    Arrays.fill(traces, Trace.NONE);
+    for (Leg leg : members.readable()) {
+      try {
+        Candidate source = Candidate.read(leg.member().device());
+        for (int number = 0; number < slots; number++) {
+          traces[number] = traces[number].max(source.metadata().readTrace(source.device(), number));
+        }
+      } catch (IOException unreadable) {
+        // The remaining members have the same traces.
+      }
+    }
+    return traces;
   }
 
   /**

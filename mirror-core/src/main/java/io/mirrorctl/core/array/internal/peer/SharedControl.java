@@ -40,7 +40,6 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.readd.DiskFailure;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -341,11 +340,7 @@ public final class SharedControl implements ArrayControl {
     for (Leg leg : set.receiving()) {
       Member member = leg.member();
       if (numbers.contains(member.devNumber())) {
-        members
-            .failures()
-            .report(
-                member.id(),
-                new DiskFailure(member.failureCause(), set.events(), set.events() + 1));
+        members.failures().reportFailure(member, set.events(), set.events() + 1);
         members.failures().flush();
       }
     }

@@ -17,6 +17,7 @@ import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -109,6 +110,46 @@ class ReAddContentsTest {
       one.array().members().reAdd(disks.get(1).name());
 
       assertThat(rebuild(two.array(), Long.MAX_VALUE)).containsExactly(3L);
+      SharedRig.assertEqual(disks);
+    }
+  }
+
+  @Test
+  void aVacantSlotDoesNotMakeADiskLookLikeASnapshot() throws Exception {
+    List<SimDisk> disks = SharedRig.clustered(2);
+    String disk = disks.get(1).name();
+    try (var cluster = new DiskSharers(disks)) {
+      MirrorArray array = cluster.joinIdle().array();
+      TestNode leaving = cluster.joinIdle();
+      write(leaving.array(), 1, 1);
+      leaving.array().clearIdleBits();
+      cluster.leave(leaving);
+
+      for (int failure = 1; failure <= 2; failure++) {
+        array.members().fail(disk);
+        write(array, 3, failure);
+        array.members().reAdd(disk);
+        assertThat(rebuild(array, Long.MAX_VALUE)).as("copied chunks").containsExactly(3L);
+      }
+      SharedRig.assertEqual(disks);
+    }
+  }
+
+  @Test
+  void aFailureDuringASweepDoesNotMakeADiskLookLikeASnapshot() throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(2);
+    SimDisk disk = disks.get(1);
+    try (MirrorArray array = assemble(disks)) {
+      write(array, 1, 1);
+      array.device().flush();
+      disk.inject(SimFault.writes(new SectorRange(0, disk.sizeBytes() / 512), IoFailure.GONE));
+      array.clearIdleBits();
+      write(array, 3, 3);
+      disk.heal();
+
+      array.members().reAdd(disk.name());
+
+      assertThat(rebuild(array, Long.MAX_VALUE)).as("copied chunks").containsExactly(1L, 3L);
       SharedRig.assertEqual(disks);
     }
   }
