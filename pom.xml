@@ -60,6 +60,7 @@
     <testcontainers.version>2.0.5</testcontainers.version>
     <japicmp.version>0.27.0</japicmp.version>
     <errorprone.version>2.50.0</errorprone.version>
+    <nullaway.version>0.14.4</nullaway.version>
     <googleJavaFormat.version>2.0.0</googleJavaFormat.version>
 
     <surefire.version>3.6.1</surefire.version>
@@ -511,6 +512,10 @@
     <profile>
       <!-- for .ci/lint: compiles with Error Prone, which takes five times as long -->
       <id>lint</id>
+      <properties>
+        <!-- picocli initializes the fields that have these annotations. -->
+        <nullaway.options>-XepOpt:NullAway:OnlyNullMarked=true -XepOpt:NullAway:ExcludedFieldAnnotations=picocli.CommandLine.Option,picocli.CommandLine.Parameters,picocli.CommandLine.Mixin</nullaway.options>
+      </properties>
       <build>
         <plugins>
           <plugin>
@@ -521,7 +526,6 @@
                 <arg>-XDcompilePolicy=simple</arg>
                 <arg>--should-stop=ifError=FLOW</arg>
                 <arg>-XDaddTypeAnnotationsToSymbol=true</arg>
-                <arg>-Xplugin:ErrorProne</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.api=ALL-UNNAMED</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.file=ALL-UNNAMED</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.main=ALL-UNNAMED</arg>
@@ -539,8 +543,33 @@
                   <artifactId>error_prone_core</artifactId>
                   <version>${errorprone.version}</version>
                 </path>
+                <path>
+                  <groupId>com.uber.nullaway</groupId>
+                  <artifactId>nullaway</artifactId>
+                  <version>${nullaway.version}</version>
+                </path>
               </annotationProcessorPaths>
             </configuration>
+            <executions>
+              <execution>
+                <id>default-compile</id>
+                <configuration>
+                  <compilerArgs combine.children="append">
+                    <!-- NullAway checks the packages whose package-info.java has @NullMarked. -->
+                    <arg>-Xplugin:ErrorProne ${nullaway.options} -Xep:NullAway:ERROR</arg>
+                  </compilerArgs>
+                </configuration>
+              </execution>
+              <execution>
+                <id>default-testCompile</id>
+                <configuration>
+                  <compilerArgs combine.children="append">
+                    <!-- Tests share those packages, but they pass null on purpose. -->
+                    <arg>-Xplugin:ErrorProne ${nullaway.options} -Xep:NullAway:OFF</arg>
+                  </compilerArgs>
+                </configuration>
+              </execution>
+            </executions>
           </plugin>
         </plugins>
       </build>

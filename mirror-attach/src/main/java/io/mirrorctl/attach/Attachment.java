@@ -1,5 +1,7 @@
 package io.mirrorctl.attach;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.attach.worker.Geometry;
 import io.mirrorctl.attach.worker.KernelFile;
 import io.mirrorctl.attach.worker.NodeSearch;
@@ -612,9 +614,10 @@ public final class Attachment implements Closeable {
         blockedByUsers = false;
         return;
       } catch (CommandException e) {
-        if (!e.getMessage().equals(told)) {
-          LOG.log(Level.WARNING, "waits to be detached: {0}", e.getMessage());
-          told = e.getMessage();
+        String reason = requireNonNull(e.getMessage());
+        if (!reason.equals(told)) {
+          LOG.log(Level.WARNING, "waits to be detached: {0}", reason);
+          told = reason;
         }
         sync(); // This process may be killed before the device is free.
         blockedByUsers = env.millis() > deadline;

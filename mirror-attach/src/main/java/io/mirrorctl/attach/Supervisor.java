@@ -1,5 +1,7 @@
 package io.mirrorctl.attach;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.attach.worker.ControlChannel;
 import io.mirrorctl.attach.worker.KernelFile;
@@ -105,12 +107,16 @@ final class Supervisor implements Closeable {
     return worker;
   }
 
+  private WorkerProcess currentWorker() {
+    return requireNonNull(current, "no worker has been started");
+  }
+
   private void supervise() {
     Duration delay = Duration.ZERO;
     try {
       while (!finished.isDone()) {
         long start = env.millis();
-        int status = current.serve(state.node(), detachRequested, this::handle);
+        int status = currentWorker().serve(state.node(), detachRequested, this::handle);
         if (!firstReport.isDone()) {
           firstReport.completeExceptionally(new IOException("it exited with status " + status));
           return;
@@ -144,7 +150,8 @@ final class Supervisor implements Closeable {
         installed = !installed) {
       delay = RESTART_BACKOFF.after(delay);
       try {
-        prepareStandby(installed ? WorkerProcess.installedCommand(socket) : current.command());
+        prepareStandby(
+            installed ? WorkerProcess.installedCommand(socket) : currentWorker().command());
       } catch (IOException | OutOfMemoryError e) {
         state.restarting("the worker process does not start: " + e.getMessage());
       }
@@ -189,7 +196,7 @@ final class Supervisor implements Closeable {
       }
       standby = next;
       state.reloaded("");
-      current.stop();
+      currentWorker().stop();
       LOG.log(System.Logger.Level.INFO, "switched to a worker of the installed version");
     } catch (IOException e) {
       state.reloaded(

@@ -80,6 +80,7 @@ public final class CoreRules {
                         "java..",
                         "com.sun.nio.file", // ExtendedOpenOption, for direct I/O
                         "com.google.common..",
+                        "org.jspecify.annotations", // Guava depends on it.
                         "com.google.errorprone.annotations..")))
         .add(
             new Rule(

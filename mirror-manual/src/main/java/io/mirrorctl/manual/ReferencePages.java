@@ -1,5 +1,6 @@
 package io.mirrorctl.manual;
 
+import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.collect.ImmutableMap;
@@ -140,7 +141,7 @@ public final class ReferencePages {
         Command-line options override the file. Any of `--zookeeper`, `--embedded-zookeeper` and `--zookeeper-listen` on the command line overrides all three keys.
         """,
         keys(
-            ownOptions(all.getSubcommands().get("node").getCommandSpec())
+            ownOptions(requireNonNull(all.getSubcommands().get("node")).getCommandSpec())
                 .filter(option -> NodeFile.isForFiles(key(option), option))),
         """
         ## disks
@@ -182,9 +183,9 @@ public final class ReferencePages {
 
   /** The keys that are options of a command below {@code target}. */
   private String targetKeys(String command) {
-    CommandLine target = all.getSubcommands().get("target");
+    CommandLine target = requireNonNull(all.getSubcommands().get("target"));
     return keys(
-        ownOptions(target.getSubcommands().get(command).getCommandSpec())
+        ownOptions(requireNonNull(target.getSubcommands().get(command)).getCommandSpec())
             .filter(option -> !TargetEntries.TYPED_ONLY.contains(key(option))));
   }
 

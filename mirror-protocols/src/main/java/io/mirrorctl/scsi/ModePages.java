@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.common.collect.ImmutableSortedMap;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Sense;
@@ -65,7 +67,7 @@ final class ModePages {
   }
 
   private static byte[] page(int code, ModeSettings settings) {
-    byte[] page = PAGES.get(code).clone();
+    byte[] page = requireNonNull(PAGES.get(code)).clone();
     if (code == CONTROL) {
       page[SENSE_AT] |= (byte) (settings.descriptorSense() ? DESCRIPTOR_SENSE : 0);
       page[PROTECTION_AT] |= (byte) (settings.writeProtected() ? SOFTWARE_WRITE_PROTECT : 0);

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.scsi.protocol.Cdb;
 import io.mirrorctl.scsi.protocol.CheckCondition;
@@ -75,7 +77,7 @@ sealed class ScsiRequest permits ScsiTask {
 
   UnitNexus unitNexus() {
     Invariant.check(unit != null, "%s has no unit", opcode);
-    return unit;
+    return requireNonNull(unit);
   }
 
   Opcode opcode() {

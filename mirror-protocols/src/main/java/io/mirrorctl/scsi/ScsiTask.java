@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
@@ -350,7 +352,7 @@ final class ScsiTask extends ScsiRequest {
 
   /** The code that has begun it. */
   Caller caller() {
-    return caller;
+    return requireNonNull(caller, "the task has not begun");
   }
 
   /** Whether it may do something from now on, until {@link #pause} or {@link #end}. */
@@ -365,7 +367,7 @@ final class ScsiTask extends ScsiRequest {
 
   /** Whether it may still change something; asked when it waits for nobody any more. */
   boolean mayChange() {
-    return !state.isAborted() && hasTurn() && caller.mayBegin();
+    return !state.isAborted() && hasTurn() && caller().mayBegin();
   }
 
   /** Returns unless the command was aborted. */
@@ -406,7 +408,7 @@ final class ScsiTask extends ScsiRequest {
 
   /** A started command has ended; on a thread that must not be kept. */
   void ended(ScsiResult result) {
-    caller.ended(end(result));
+    caller().ended(end(result));
   }
 
   /** A started transfer has ended without success. */
@@ -415,7 +417,7 @@ final class ScsiTask extends ScsiRequest {
         && cause.failure() != IoFailure.MEDIUM) {
       ended(refused(DeviceErrors.refusal(cause, this)));
     } else { // a thread finds out more
-      caller.ended(pausedOrAborted());
+      caller().ended(pausedOrAborted());
     }
   }
 
@@ -438,7 +440,7 @@ final class ScsiTask extends ScsiRequest {
 
   /** The result of a command that {@link #isRefused}. */
   ScsiResult refused() {
-    return refused(refusal);
+    return refused(requireNonNull(refusal));
   }
 
   /** The result for a reason, with sense in the format of the unit. */

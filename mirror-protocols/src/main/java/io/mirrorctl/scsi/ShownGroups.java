@@ -1,6 +1,7 @@
 package io.mirrorctl.scsi;
 
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
+import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.env.Env;
@@ -121,7 +122,7 @@ final class ShownGroups {
       throw new Refusal(ScsiStatus.BUSY);
     }
     attentions.tellNext();
-    throw new CheckCondition(REASONS.get(state));
+    throw new CheckCondition(requireNonNull(REASONS.get(state)));
   }
 
   private boolean isNew(AccessState state, TargetPort port) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ClientLease;
 import io.mirrorctl.core.block.SharedRanges;
@@ -121,7 +123,9 @@ final class TaskRunner implements ScsiCommand {
         return false;
       }
       boolean started =
-          task.goesToMaster(record) ? startAtMaster(batch) : opcode.starter().start(task, batch);
+          task.goesToMaster(record)
+              ? startAtMaster(batch)
+              : requireNonNull(opcode.starter()).start(task, batch);
       return started || startAtNeighbour(batch);
     } catch (Refusal e) {
       task.refuse(e); // reported by execute
@@ -129,9 +133,14 @@ final class TaskRunner implements ScsiCommand {
     }
   }
 
+  /** Returns the path to the master, which exists for every task that is forwarded. */
+  private MasterPath masterPath() {
+    return requireNonNull(task.unit().groups().proxy());
+  }
+
   private boolean startAtMaster(Batch batch) {
     task.leave(); // as in enterAndHandle
-    return new ForwardedTask(task).start(task.unit().groups().proxy(), batch);
+    return new ForwardedTask(task).start(masterPath(), batch);
   }
 
   /** Another head does it if this one would have to wait until it gets the ranges. */
@@ -210,7 +219,7 @@ final class TaskRunner implements ScsiCommand {
       task.enter();
       if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
         task.leave(); // judged again there: a change of the record must not wait for it here
-        return new ForwardedTask(task).execute(task.unit().groups().proxy());
+        return new ForwardedTask(task).execute(masterPath());
       }
       return opcode.handler().run(task);
     } catch (ScsiTask.TooLate e) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.LostWrites;
@@ -66,7 +68,7 @@ final class UnitNexus {
 
   /** To which a command belongs that comes now. */
   TaskSet tasks() {
-    return tasks.get();
+    return requireNonNull(tasks.get());
   }
 
   /**

@@ -12,4 +12,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.scsi;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,5 +1,7 @@
 package io.mirrorctl.attach.worker;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -130,7 +132,11 @@ final class DataPath {
       if (incoming == null) {
         incoming = log.allocate();
       }
-      intake = incoming == null ? KernelChannel.Received.NO_ROOM : kernel.receive(incoming);
+      if (incoming == null) {
+        intake = KernelChannel.Received.NO_ROOM;
+        return;
+      }
+      intake = kernel.receive(incoming);
       if (intake != KernelChannel.Received.REQUEST) {
         return;
       }
@@ -180,7 +186,7 @@ final class DataPath {
       succeeded(request);
       return;
     }
-    int length = (int) Math.min(end - offset, node.maxRequestBytes());
+    int length = (int) Math.min(end - offset, requireNonNull(node).maxRequestBytes());
     NbdPipeline.Completion completion =
         error -> {
           if (error == null) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.attach.worker;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.common.collect.Comparators;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -75,7 +77,7 @@ final class Flushes {
       if (covered.isEmpty()) { // This is always the case without a connection.
         finish(!changes.hasRefused());
       } else {
-        send(node, covered);
+        send(requireNonNull(node), covered);
       }
     }
   }

@@ -1,5 +1,7 @@
 package io.mirrorctl.attach.worker;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
@@ -80,7 +82,7 @@ public final class NodeSearch {
         errors.put(probe.node(), e);
       }
     }
-    IOException first = errors.remove(0);
+    IOException first = requireNonNull(errors.remove(0));
     errors.values().forEach(first::addSuppressed);
     throw first;
   }

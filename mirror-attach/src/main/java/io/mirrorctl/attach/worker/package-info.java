@@ -15,4 +15,7 @@
  * <p>Not API: may change in any release. However, a new worker must accept the {@code RequestLog},
  * {@code WorkerConfig} and {@code ControlChannel} of every earlier supervisor.
  */
+@NullMarked
 package io.mirrorctl.attach.worker;
+
+import org.jspecify.annotations.NullMarked;

@@ -4,4 +4,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.cli.attach;
+
+import org.jspecify.annotations.NullMarked;

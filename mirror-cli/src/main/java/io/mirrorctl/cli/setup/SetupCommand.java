@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import static com.google.common.base.Preconditions.checkArgument;
+import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
@@ -119,7 +120,7 @@ public final class SetupCommand extends Subcommand {
   private List<String> uninstall(Optional<HostSettings> previous, Installer installer)
       throws IOException, InterruptedException {
     checkArgument(
-        spec().mixins().get("options").options().stream()
+        requireNonNull(spec().mixins().get("options")).options().stream()
             .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
         "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk");
     if (previous.isPresent()) {

@@ -8,4 +8,7 @@
  * DiskHistory} for each disk. A {@link ReturnWatch} probes a failed disk through the host's {@link
  * DiskLocator}, and {@link ReAddStatus} reports the outcome.
  */
+@NullMarked
 package io.mirrorctl.core.readd;
+
+import org.jspecify.annotations.NullMarked;

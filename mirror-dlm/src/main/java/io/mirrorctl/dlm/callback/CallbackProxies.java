@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.callback;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.common.base.Throwables;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.InvocationTargetException;
@@ -70,7 +72,7 @@ public final class CallbackProxies {
     try {
       return method.invoke(target, arguments);
     } catch (InvocationTargetException e) {
-      Throwables.throwIfUnchecked(e.getCause());
+      Throwables.throwIfUnchecked(requireNonNull(e.getCause()));
       throw new CompletionException(e.getCause());
     } catch (IllegalAccessException e) {
       throw new IllegalStateException(method + " is not public", e);

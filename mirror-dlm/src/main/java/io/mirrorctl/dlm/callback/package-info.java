@@ -3,4 +3,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.dlm.callback;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,6 +1,19 @@
 /**
  * Cluster-wide locks: lockspaces, grants and purges.
  *
+ * <ul>
+ *   <li>{@code LockspaceMember} represents this node in one lockspace and connects the classes
+ *       below.
+ *   <li>{@code GrantQueue} decides which requests are granted. It is a pure function on a {@code
+ *       LockRecord}.
+ *   <li>{@code Runs}, {@code Run} and {@code Attempt} commit lock operations to the store. {@code
+ *       HeldLock} is the local state of a lock, and {@code KeptLocks} caches grants.
+ *   <li>{@code LockspaceEntry}, {@code ViewChange} and {@code ViewFollower} maintain the {@code
+ *       ViewRecord}, which lists the nodes of the lockspace.
+ *   <li>{@code LockPurge} removes the locks of dead nodes, and {@code LockRecordSweep} removes
+ *       unused records.
+ * </ul>
+ *
  * <p>API: {@link Lockspace}, {@link Lock}, {@link LockMode}, {@link LockRequest}, {@link
  * LockOutcome}, {@link Grant}, {@link ValueBlock}, {@link BlockingCallback}, {@link
  * LockspaceListener}, {@link LockspaceSettings} and {@link LockspaceView}. The rest may change in

@@ -1,6 +1,7 @@
 package io.mirrorctl.scsi.state;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Objects.requireNonNullElse;
 
 import io.mirrorctl.core.block.SmallFile;
 import java.io.IOException;
@@ -29,7 +30,7 @@ public final class LunFile implements LunStore {
     } catch (FileSystemException e) {
       throw e;
     } catch (IOException e) {
-      throw unusable(e.getMessage());
+      throw unusable(requireNonNullElse(e.getMessage(), e.toString()));
     }
   }
 

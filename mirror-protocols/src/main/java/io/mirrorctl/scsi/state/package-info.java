@@ -6,4 +6,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.scsi.state;
+
+import org.jspecify.annotations.NullMarked;

@@ -37,13 +37,14 @@ final class ResourceCheck {
       HostResources host = source.resources();
       host.member()
           .filter(space ->
-              space.unallocatedBytes() > 0 && demand.get(space.fileSystem()) > space.freeBytes())
+              space.unallocatedBytes() > 0
+                  && demand.getOrDefault(space.fileSystem(), 0L) > space.freeBytes())
           .map(space ->
               "The file system that holds %s has %s free, but its sparse members can grow by %s"
                   .formatted(
                       source.subject(),
                       ByteSize.text(space.freeBytes()),
-                      ByteSize.text(demand.get(space.fileSystem()))))
+                      ByteSize.text(demand.getOrDefault(space.fileSystem(), 0L))))
           .ifPresent(message -> out.accept(source.finding(ProblemCode.MEMBER_SPACE_LOW, message)));
       host.state()
           .filter(state -> state.freeBytes() < MIN_STATE_BYTES)

@@ -5,4 +5,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.node.daemon.health;
+
+import org.jspecify.annotations.NullMarked;
