@@ -43,6 +43,9 @@ public final class ChecksumTable {
   /** Stale blocks that are at most this far apart are filled with one read. */
   private static final int MAX_GAP_BLOCKS = 32;
 
+  /** The map of gaps has one entry for this much of the budget, and so uses a sixteenth of it. */
+  private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
+
   private volatile ChecksumArea area;
   private final long budgetBytes;
   private final long cachePages;
@@ -63,6 +66,9 @@ public final class ChecksumTable {
 
   /** The number of blocks without a value, for each stored page that is known to have some. */
   private final Map<Integer, Integer> gaps = new HashMap<>();
+
+  /** The pages with gaps for which that map has no room. All their blocks count as uncovered. */
+  private final BitSet uncountedGaps = new BitSet();
 
   /** Blocks of marks that have changed since they were last handed out. */
   private final BitSet changed = new BitSet();
@@ -425,13 +431,23 @@ public final class ChecksumTable {
   /** Records how many blocks lack a value in a stored page. */
   public synchronized void countGaps(int page, Page stored) {
     int count = gapsIn(page, stored).cardinality();
-    gaps.compute(page, (_, _) -> count == 0 ? null : count);
+    forgetGaps(page);
+    if (count > 0 && gaps.size() < budgetBytes / BUDGET_BYTES_PER_GAP_ENTRY) {
+      gaps.put(page, count);
+    } else if (count > 0) {
+      uncountedGaps.set(page);
+    }
+  }
+
+  private void forgetGaps(int page) {
+    gaps.remove(page);
+    uncountedGaps.clear(page);
   }
 
   /** Makes the blocks stale that lack a value in a stored page, so that filling computes them. */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
-    gaps.remove(page);
+    forgetGaps(page);
   }
 
   private BitSet gapsIn(int page, Page stored) {
@@ -510,6 +526,7 @@ public final class ChecksumTable {
   /** Returns the number of blocks without a value, counting all blocks of the given pages. */
   public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
     BitSet whole = unknown();
+    whole.or(uncountedGaps);
     whole.or(uncoveredPages.get(0, area.pages()));
     int last = area.pages() - 1;
     long blocks =

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.checksum;
 
+import java.util.BitSet;
 import static io.mirrorctl.core.checksum.BlockValues.NONE;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
@@ -157,6 +158,18 @@ class ChecksumTableTest {
     }
     small.forget(small.unknown());
     assertThat(small.isCrowded()).isFalse();
+  }
+
+  @Test
+  void gapsBeyondTheBudgetCountAsWholePagesUntilTheyAreClosed() {
+    var small = new ChecksumTable(AREA, 1024, 1024);
+    var oneGap = new Page(7, ImmutableIntArray.of(11, NONE, 13, 14));
+    small.countGaps(0, oneGap);
+    small.countGaps(1, oneGap);
+    assertThat(small.uncoveredBlocks(new BitSet())).isEqualTo(1 + 4);
+
+    small.countGaps(1, STORED);
+    assertThat(small.uncoveredBlocks(new BitSet())).isOne();
   }
 
   @Test

@@ -347,6 +347,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   private void enable(ChecksumArea area, Verify reads) throws IOException {
+    damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
     KeptChecksums on = keep(area);
     on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
     on.keeper().replace(otherSlots());

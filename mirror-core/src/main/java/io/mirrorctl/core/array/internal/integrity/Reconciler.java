@@ -131,7 +131,8 @@ public final class Reconciler {
       boolean equalizes)
       throws IOException {
     // Other nodes keep reading during a takeover. On a single node, ClientGuard holds reads back.
-    boolean mayHaveBeenRead = isShared || !equalizes;
+    // With write-behind, Linux acknowledges writes that only the reader has, so it must win too.
+    boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
     for (long block : Blocks.within(copies.range())) {
       if (!copies.areEqualAt(block) && lastKnown.wasCovered(block)) {

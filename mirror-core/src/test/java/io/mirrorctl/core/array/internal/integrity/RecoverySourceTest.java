@@ -1,5 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.Superblock;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
@@ -41,6 +43,8 @@ import org.junit.jupiter.api.extension.ExtendWith;
 /** Schedules for invariant I15. Blocks 0 to 3 share a chunk, and blocks 3 to 5 a checksum page. */
 @ExtendWith(Silent.class)
 class RecoverySourceTest {
+  private static final int WRITE_BEHIND_OFFSET = 60;
+
   private final RecoveryBench bench = new RecoveryBench();
 
   RecoverySourceTest() throws IOException {}
@@ -81,6 +85,39 @@ class RecoverySourceTest {
     copyAll(bench.array);
 
     bench.assertEverywhere(0, 1);
+  }
+
+  @Test
+  void aWriteThatLinuxHadNotYetWrittenBehindIsKept() throws IOException {
+    write(bench.array, 0, 1);
+    bench.array.device().flush();
+    bench.corrupt(1, 0, 0);
+    for (SimDisk disk : bench.disks) {
+      Superblock own = ArrayRig.superblock(disk);
+      long header = (own.superOffset() + own.bitmapOffset()) * SectorRange.SECTOR_BYTES;
+      byte[] sector = disk.peek(header, SectorRange.SECTOR_BYTES);
+      sector[WRITE_BEHIND_OFFSET] = 64;
+      disk.corrupt(header, sector);
+    }
+    bench.crash();
+    copyAll(bench.array);
+
+    bench.assertEverywhere(0, 1);
+  }
+
+  @Test
+  void damageStaysListedWhenChecksumsAreTurnedOffAndOn() throws IOException {
+    bench.corrupt(0, 1, 9);
+    bench.corrupt(1, 1, 9);
+    var _ = check(bench.array, new Correction.Off());
+    bench.array.checksums().turnOff();
+    bench.restart();
+    bench.array.checksums().turnOn(Checksums.Verify.CACHED, ChecksumBench.VALUES_PER_PAGE);
+    bench.settle();
+    bench.restart();
+    var _ = check(bench.array, new Correction.Mend());
+
+    assertThat(bench.findings().damaged().ranges()).containsExactly(blocks(1, 1));
   }
 
   @Test
