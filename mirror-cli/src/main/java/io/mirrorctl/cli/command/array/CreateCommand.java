@@ -52,7 +52,7 @@ import picocli.CommandLine.Parameters;
     },
     footer = {
       "",
-      "Example: mirrorctl create vol0 /dev/sdb /dev/sdc",
+      "Example: mirrorctl create vol0 /dev/sdb /dev/sdc --checksums",
       "         mirrorctl create vol0 missing /dev/sdc   (add the first disk later)",
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --cluster lab --nodes 3"
     })
@@ -154,7 +154,8 @@ public final class CreateCommand extends DiskSubcommand {
       names = "--checksums",
       description =
           "Store a checksum of every block, to identify the correct copy when members"
-              + " differ. Checksums use a thousandth of each disk.")
+              + " differ. Checksums use a thousandth of each disk. Choose them now, because an array"
+              + " that fills its disks has no room for them later.")
   private boolean checksums;
 
   @Option(names = "--verify-reads", paramLabel = "all|cached", description = VerifyReads.HELP)
@@ -369,9 +370,6 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   private void checkChecksums(BitmapKind kind) {
-    if (verifyReads != null && kind == BitmapKind.CLUSTERED) {
-      throw usage("reads of a clustered array are not verified; leave out --verify-reads");
-    }
     if (verifyReads != null && !checksums) {
       throw usage("--verify-reads needs --checksums");
     }

@@ -14,6 +14,9 @@ import java.util.Locale;
 
 /** What was created, or would be. */
 final class CreationReport {
+  private static final String CHECKSUMS_NEED_ROOM =
+      "off; they need room after the data, so they are best chosen now, with create --checksums";
+
   private CreationReport() {}
 
   static Report of(
@@ -46,12 +49,12 @@ final class CreationReport {
 
   private static Report checksums(ArrayCreation.Request request) {
     if (request.checksums().isEmpty()) {
-      return Report.builder().data("checksums", null).build();
+      return Report.builder()
+          .data("checksums", null)
+          .text("Checksums", request.bitmap() == BitmapKind.NONE ? "off" : CHECKSUMS_NEED_ROOM)
+          .build();
     }
-    String reads =
-        request.bitmap() == BitmapKind.CLUSTERED
-            ? "none"
-            : request.checksums().get().name().toLowerCase(Locale.ROOT);
+    String reads = request.checksums().get().name().toLowerCase(Locale.ROOT);
     return Report.builder()
         .group("checksums", Report.builder().data("verifyReads", reads).build())
         .text("Checksums", "on, " + ArrayReport.verified(reads))

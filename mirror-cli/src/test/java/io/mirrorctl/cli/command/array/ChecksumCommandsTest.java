@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import org.junit.jupiter.params.provider.ValueSource;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -294,6 +295,26 @@ class ChecksumCommandsTest {
   }
 
   @Test
+  void createPointsOutThatChecksumsNeedRoom() {
+    assertThat(ended(0, Cli.run("create", "m", a, b)).out())
+        .contains("off; they need room", "create --checksums");
+    assertThat(ended(0, Cli.run("create", "m", a, b, "--force", "--export")).out())
+        .doesNotContain("room");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"cached", "all"})
+  void aClusteredArrayIsCreatedWithVerifiedReads(String reads) {
+    var run =
+        Cli.run(
+            "create", "m", a, b, "--cluster", "c", "--checksums", "--verify-reads", reads, "--json");
+
+    assertThat(ended(0, run).json().at("/checksums/verifyReads").asString()).isEqualTo(reads);
+    assertThat(Cli.run("examine", a, "--json").json().at("/checksums/verify_all").asBoolean())
+        .isEqualTo(reads.equals("all"));
+  }
+
+  @Test
   void aProgramMakesAnArrayWithChecksums() throws IOException {
     LocalMirror.create(
             NewArray.of("m", a.toString(), b.toString())
@@ -310,7 +331,6 @@ class ChecksumCommandsTest {
   @CsvSource({
     "create m A B --verify-reads all, needs --checksums",
     "create m A B --checksums --bitmap none, need a write-intent bitmap",
-    "create m A B --checksums --cluster c --verify-reads cached, are not verified",
     "grow m --checksums off --verify-reads all, contradict",
     "grow m --checksums on --size max, go alone"
   })
