@@ -34,6 +34,7 @@ class DocumentReferencesTest {
           "HashMap",
           "Set",
           "MirTrace",
+          "MirrorDamageLog",
           "MirrorRedoLabel",
           "MirrorRedoWrite",
           "MirrorSumsLabel",

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.checksum;
 
-import java.util.BitSet;
 import static io.mirrorctl.core.checksum.BlockValues.NONE;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
@@ -10,6 +9,7 @@ import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.util.BitSet;
 import java.util.Map;
 import java.util.Random;
 import java.util.stream.LongStream;

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command.array;
 
-import org.junit.jupiter.params.provider.ValueSource;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -29,6 +28,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 
 /** Checksums as operators meet them. */
@@ -307,7 +307,16 @@ class ChecksumCommandsTest {
   void aClusteredArrayIsCreatedWithVerifiedReads(String reads) {
     var run =
         Cli.run(
-            "create", "m", a, b, "--cluster", "c", "--checksums", "--verify-reads", reads, "--json");
+            "create",
+            "m",
+            a,
+            b,
+            "--cluster",
+            "c",
+            "--checksums",
+            "--verify-reads",
+            reads,
+            "--json");
 
     assertThat(ended(0, run).json().at("/checksums/verifyReads").asString()).isEqualTo(reads);
     assertThat(Cli.run("examine", a, "--json").json().at("/checksums/verify_all").asBoolean())

@@ -1,7 +1,5 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.Superblock;
 import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.blocks;
 import static io.mirrorctl.core.array.ChecksumBench.check;
@@ -20,15 +18,18 @@ import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.ChecksumRig;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.DiskSharers;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.nio.ByteBuffer;
