@@ -7,7 +7,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.content.ForeignData;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;

@@ -5,7 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.base.Splitter;
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.block.ShellWord;
-import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.content.ForeignData;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DeviceNames;

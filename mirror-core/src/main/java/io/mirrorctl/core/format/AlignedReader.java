@@ -12,7 +12,7 @@ import java.nio.ByteOrder;
  * Reads any bytes of a device by requests it accepts: aligned to its minimum block, no longer than
  * its maximum, into memory fit for direct I/O. What lies past the end of the device is left out.
  */
-final class AlignedReader {
+public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;
 
   private final BlockDevice device;
@@ -22,7 +22,7 @@ final class AlignedReader {
   private final boolean pastBadSectors;
   private ByteBuffer buffer = ByteBuffer.allocate(0);
 
-  AlignedReader(BlockDevice device) {
+  public AlignedReader(BlockDevice device) {
     this(device, 0, device.sizeBytes(), false);
   }
 
@@ -38,16 +38,16 @@ final class AlignedReader {
    * For places that nobody needs, as what a disk cannot read there is no reason to go without it:
    * such blocks read as zeroes.
    */
-  static AlignedReader pastBadSectors(BlockDevice device) {
+  public static AlignedReader pastBadSectors(BlockDevice device) {
     return new AlignedReader(device, 0, device.sizeBytes(), true);
   }
 
   /** Reads a part of this device as if that were a device of its own, which can be read. */
-  AlignedReader within(SectorRange part) {
+  public AlignedReader within(SectorRange part) {
     return new AlignedReader(device, start + part.startBytes(), part.lengthBytes(), false);
   }
 
-  long deviceSectors() {
+  public long deviceSectors() {
     return size / SectorRange.SECTOR_BYTES;
   }
 
@@ -55,7 +55,7 @@ final class AlignedReader {
    * The bytes from the offset, fewer than asked for only at the end of the device, little-endian;
    * good until the next call.
    */
-  ByteBuffer read(long offset, int length) throws IOException {
+  public ByteBuffer read(long offset, int length) throws IOException {
     long first = start + offset;
     long end = start + Math.min(size, offset + length);
     if (first >= end) {

@@ -16,7 +16,7 @@ public final class BitmapHeaderCodec {
   /** The most slots a clustered bitmap may have here. */
   public static final int MAX_NODES = 256;
 
-  static final int MAGIC = 0x6D746962;
+  public static final int MAGIC = 0x6D746962;
 
   static final int AT_MAGIC = 0;
   static final int AT_VERSION = 4;

@@ -186,7 +186,7 @@ public record MemberLayout(
   }
 
   /** The sectors at which a member without bitmap may have its bad-block log. */
-  static long[] logsWithoutBitmap() {
+  public static long[] logsWithoutBitmap() {
     return LongStream.of(8, 128, 256).map(space -> SUPER_OFFSET + BITMAP_OFFSET + space).toArray();
   }
 

@@ -14,7 +14,7 @@ import java.util.TreeSet;
  * in samples of what lies between and is no hole. Zeroes are nothing, and so are ones, which erased
  * flash memory returns.
  */
-final class PlainLook {
+public final class PlainLook {
   private static final long END_BYTES = 1 << 20;
   private static final int STEP_BYTES = 64 << 10;
   private static final int SAMPLE_BYTES = 4096;
@@ -24,7 +24,7 @@ final class PlainLook {
   private final BlockDevice device;
   private final AlignedReader reader;
 
-  PlainLook(BlockDevice device, AlignedReader reader) {
+  public PlainLook(BlockDevice device, AlignedReader reader) {
     this.device = device;
     this.reader = reader;
   }
@@ -37,7 +37,7 @@ final class PlainLook {
    *
    * @param from what lies before is not looked at
    */
-  OptionalLong find(long from) throws IOException {
+  public OptionalLong find(long from) throws IOException {
     long size = device.sizeBytes();
     long head = Math.min(size, END_BYTES);
     long tail = Math.max(head, size - END_BYTES);
@@ -108,14 +108,14 @@ final class PlainLook {
     return places;
   }
 
-  static boolean isFilledWith(byte value, ByteBuffer bytes) {
+  public static boolean isFilledWith(byte value, ByteBuffer bytes) {
     int last = bytes.remaining() - 1;
     return last < 0
         || (bytes.get(bytes.position()) == value
             && bytes.slice(bytes.position(), last).equals(bytes.slice(bytes.position() + 1, last)));
   }
 
-  static boolean isZero(ByteBuffer bytes) {
+  public static boolean isZero(ByteBuffer bytes) {
     return isFilledWith((byte) 0, bytes);
   }
 }

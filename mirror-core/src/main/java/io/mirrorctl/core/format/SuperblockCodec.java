@@ -16,7 +16,7 @@ public final class SuperblockCodec {
   /** Bytes kept for a superblock, whatever it needs. */
   public static final int BLOCK_BYTES = 4096;
 
-  static final int MAGIC = 0xA92B4EFC;
+  public static final int MAGIC = 0xA92B4EFC;
   static final int HEADER_BYTES = 256;
 
   static final int AT_MAGIC = 0x00;
@@ -29,7 +29,7 @@ public final class SuperblockCodec {
   static final int AT_CTIME = 0x40;
   static final int AT_LEVEL = 0x48;
   static final int AT_LAYOUT = 0x4C;
-  static final int AT_SIZE = 0x50;
+  public static final int AT_SIZE = 0x50;
   static final int AT_CHUNKSIZE = 0x58;
   static final int AT_RAID_DISKS = 0x5C;
   static final int AT_BITMAP_OFFSET = 0x60;

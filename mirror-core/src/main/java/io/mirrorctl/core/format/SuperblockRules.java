@@ -10,12 +10,12 @@ import java.util.ArrayList;
 import java.util.List;
 
 /** What stands against assembling an array by a superblock whose bytes are whole. */
-final class SuperblockRules {
+public final class SuperblockRules {
   /** The largest bad-block log Linux reads: one page. */
   static final int MAX_BBLOG_SECTORS = 8;
 
   /** Sectors kept for the superblock; nothing else may begin there. */
-  static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
+  public static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
   private static final long MIN_DATA_SECTORS = 10;
 

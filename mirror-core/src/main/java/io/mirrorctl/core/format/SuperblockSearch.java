@@ -8,7 +8,7 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /** Looks for a superblock of version 1.2, and for what may be there in its stead. */
-final class SuperblockSearch {
+public final class SuperblockSearch {
   private SuperblockSearch() {}
 
   static SuperblockRead find(AlignedReader reader) throws IOException {
@@ -30,7 +30,7 @@ final class SuperblockSearch {
   }
 
   /** What is at each place where a superblock of version 1 may be, 1.2 first. */
-  static ImmutableList<SuperblockRead> everywhere(AlignedReader reader) throws IOException {
+  public static ImmutableList<SuperblockRead> everywhere(AlignedReader reader) throws IOException {
     var reads = ImmutableList.<SuperblockRead>builder();
     for (long sector : sectorsOfVersion1(reader.deviceSectors())) {
       reads.add(at(reader, sector));
@@ -59,7 +59,7 @@ final class SuperblockSearch {
   }
 
   /** The sector of a superblock of version 0.90, whose byte order is that of its host. */
-  static Optional<Long> findOld(AlignedReader reader) throws IOException {
+  public static Optional<Long> findOld(AlignedReader reader) throws IOException {
     long sector = (reader.deviceSectors() & ~127L) - 128;
     if (sector < 0) {
       return Optional.empty();

@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.Samples.Head;
+import io.mirrorctl.core.format.content.ForeignData;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;

@@ -14,7 +14,7 @@ import java.util.Set;
  * A read-only device: some bytes from its start, zeroes behind them. It refuses what real devices
  * refuse: unaligned requests, memory that is no good for direct I/O.
  */
-final class MemoryImage implements BlockDevice {
+public final class MemoryImage implements BlockDevice {
   private static final byte[] ZEROES = new byte[1 << 17];
 
   private final byte[] head;
@@ -22,13 +22,13 @@ final class MemoryImage implements BlockDevice {
   private final BlockSizes sizes;
   private long bytesRead;
 
-  MemoryImage(byte[] head, long size, int minimumBlock) {
+  public MemoryImage(byte[] head, long size, int minimumBlock) {
     this.head = head;
     this.size = size / minimumBlock * minimumBlock;
     this.sizes = new BlockSizes(minimumBlock, Math.max(4096, minimumBlock), ZEROES.length);
   }
 
-  MemoryImage(byte[] image) {
+  public MemoryImage(byte[] image) {
     this(image, image.length, 512);
   }
 

@@ -6,6 +6,8 @@ import com.google.common.primitives.ImmutableIntArray;
 import com.sun.management.ThreadMXBean;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.content.ForeignData;
+import io.mirrorctl.core.format.content.LaterOwner;
 import java.io.IOException;
 import java.lang.management.BufferPoolMXBean;
 import java.lang.management.ManagementFactory;

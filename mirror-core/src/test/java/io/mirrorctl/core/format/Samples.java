@@ -7,16 +7,16 @@ import java.util.Arrays;
 import java.util.UUID;
 
 /** Valid metadata to start from. */
-final class Samples {
+public final class Samples {
   static final UUID ARRAY = MdUuid.parse("447f425b:21f8c7b7:7413fd5d:9af5dfdb");
   static final UUID DEVICE = MdUuid.parse("00010203:04050607:08090a0b:0c0d0e0f");
-  static final long DEVICE_SECTORS = 65536;
+  public static final long DEVICE_SECTORS = 65536;
   static final long SIZE = 63488;
 
   private Samples() {}
 
   /** Device 1 of two, without bitmap. */
-  static Superblock plain() {
+  public static Superblock plain() {
     return Superblock.builder()
         .setUuid(ARRAY)
         .setName("any:vol0")
@@ -34,20 +34,20 @@ final class Samples {
         .build();
   }
 
-  static Superblock internal() {
+  public static Superblock internal() {
     return plain().toBuilder().with(Feature.BITMAP_OFFSET).bitmapOffset(8).build();
   }
 
-  static Superblock clustered() {
+  public static Superblock clustered() {
     return internal().toBuilder().with(Feature.CLUSTERED).build();
   }
 
-  static Superblock withBadBlockLog(Superblock s) {
+  public static Superblock withBadBlockLog(Superblock s) {
     return s.toBuilder().with(Feature.BAD_BLOCKS).bblogOffset(16).bblogSize(8).build();
   }
 
   /** Chunks of 64 KiB: 496 of them. */
-  static BitmapHeader internalHeader() {
+  public static BitmapHeader internalHeader() {
     return BitmapHeader.builder()
         .uuid(ARRAY)
         .events(19)
@@ -66,24 +66,24 @@ final class Samples {
   }
 
   /** The head of a member, up to its data: what is put there stands there, the rest is zero. */
-  static final class Head {
+  public static final class Head {
     private final byte[] bytes;
 
-    Head(int length) {
+    public Head(int length) {
       bytes = new byte[length];
     }
 
-    Head put(long offset, ByteBuffer data) {
+    public Head put(long offset, ByteBuffer data) {
       data.duplicate().get(bytes, (int) offset, data.remaining());
       return this;
     }
 
-    Head put(Superblock s) {
+    public Head put(Superblock s) {
       return put(s.superOffset() * SectorRange.SECTOR_BYTES, SuperblockCodec.encode(s));
     }
 
     /** All slots with their headers at the place the superblock says. */
-    Head put(Superblock s, BitmapHeader header) {
+    public Head put(Superblock s, BitmapHeader header) {
       var area =
           new BitmapArea(s.superOffset() + s.bitmapOffset(), header.geometry(), header.slots());
       for (int slot = 0; slot < area.slots(); slot++) {
@@ -98,21 +98,21 @@ final class Samples {
           log.encode(s.bblogShift(), s.bblogSize()));
     }
 
-    Head fill(int offset, int length, int value) {
+    public Head fill(int offset, int length, int value) {
       Arrays.fill(bytes, offset, offset + length, (byte) value);
       return this;
     }
 
-    byte[] bytes() {
+    public byte[] bytes() {
       return bytes;
     }
 
-    MemoryImage device() {
+    public MemoryImage device() {
       return new MemoryImage(bytes, DEVICE_SECTORS * SectorRange.SECTOR_BYTES, 512);
     }
   }
 
-  static Head head() {
+  public static Head head() {
     return new Head(1 << 16);
   }
 }

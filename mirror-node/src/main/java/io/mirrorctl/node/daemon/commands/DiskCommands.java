@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ContentExtent;
+import io.mirrorctl.core.format.content.ContentExtent;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ForeignData;
+import io.mirrorctl.core.format.content.ForeignData;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;

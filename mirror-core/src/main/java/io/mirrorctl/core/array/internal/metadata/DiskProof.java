@@ -6,10 +6,10 @@ import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.format.ForeignData;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.content.ForeignData;
 import java.io.IOException;
 
 /** Whether a member's device still leads to the member's disk. Only reads. */

@@ -1,10 +1,14 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.format.MemoryImage;
+import io.mirrorctl.core.format.Samples;
 import io.mirrorctl.core.format.Samples.Head;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;

@@ -1,7 +1,13 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockRules;
+import io.mirrorctl.core.format.SuperblockSearch;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;

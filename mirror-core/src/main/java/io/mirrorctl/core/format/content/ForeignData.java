@@ -1,7 +1,17 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.PlainLook;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockSearch;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;

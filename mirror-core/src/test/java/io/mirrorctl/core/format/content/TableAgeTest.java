@@ -1,4 +1,4 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -6,6 +6,10 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.HostCommands;
 import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.Samples;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;

@@ -1,9 +1,11 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;

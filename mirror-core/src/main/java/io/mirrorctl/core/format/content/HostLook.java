@@ -1,8 +1,9 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.DiskSketch;
+import io.mirrorctl.core.format.AlignedReader;
 import java.io.IOException;
 import java.util.Optional;
 

@@ -1,7 +1,10 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.PlainLook;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Collection;

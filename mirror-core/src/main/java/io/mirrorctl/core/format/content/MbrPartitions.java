@@ -1,7 +1,8 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.LinkedHashSet;

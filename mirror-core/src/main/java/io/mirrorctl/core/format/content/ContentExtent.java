@@ -1,8 +1,9 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import static io.mirrorctl.core.block.SectorRange.SECTOR_BYTES;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.AlignedReader;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Comparator;

@@ -1,4 +1,4 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -6,7 +6,15 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DiskSketch;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.HostNeeds;
+import io.mirrorctl.core.format.KernelFixture;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.MemoryImage;
+import io.mirrorctl.core.format.NoteArea;
+import io.mirrorctl.core.format.Samples;
 import io.mirrorctl.core.format.Samples.Head;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.nio.ByteBuffer;

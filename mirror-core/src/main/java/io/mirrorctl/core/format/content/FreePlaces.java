@@ -1,9 +1,18 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DiskSketch;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.DamageArea;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.NoteArea;
+import io.mirrorctl.core.format.PlainLook;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockErasure;
+import io.mirrorctl.core.format.SuperblockRules;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;

@@ -1,4 +1,4 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import static org.assertj.core.api.Assertions.assertThat;
 

@@ -1,8 +1,11 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.DiskSketch;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Instant;

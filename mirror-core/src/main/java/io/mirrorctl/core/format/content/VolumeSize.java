@@ -1,6 +1,7 @@
-package io.mirrorctl.core.format;
+package io.mirrorctl.core.format.content;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
