@@ -49,6 +49,8 @@ public enum ReadSelection {
   }
 
   /**
+   * Returns the member to read from, or empty if no in-sync member is usable.
+   *
    * @param unit number of the unit of {@link #UNIT_BYTES}
    * @param settled whether the in-sync members hold the same there
    * @param usable leaves out members, for example those that just failed to read it
