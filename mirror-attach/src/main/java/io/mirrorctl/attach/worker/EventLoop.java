@@ -1,5 +1,8 @@
 package io.mirrorctl.attach.worker;
 
+import static java.util.Objects.requireNonNull;
+import static java.util.Objects.requireNonNullElse;
+
 import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
@@ -130,7 +133,7 @@ final class EventLoop {
   }
 
   private void connectionLost(IOException cause) {
-    pipeline.close();
+    requireNonNull(pipeline).close();
     pipeline = null;
     path.disconnected(cause);
     report(
@@ -148,7 +151,7 @@ final class EventLoop {
                 first, bytes, reason -> post(() -> report(ControlChannel.Type.NO_NODE, reason)));
         post(() -> connected(found));
       } catch (IOException e) {
-        post(() -> revoke(e.getMessage()));
+        post(() -> revoke(requireNonNullElse(e.getMessage(), e.toString())));
       } catch (InterruptedException e) {
         throw new IllegalStateException("the search for a node was interrupted", e);
       }

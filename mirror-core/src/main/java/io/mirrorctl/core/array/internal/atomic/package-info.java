@@ -7,4 +7,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.core.array.internal.atomic;
+
+import org.jspecify.annotations.NullMarked;

@@ -8,6 +8,7 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Looks at the disks, sweeps the bitmap and stores checksums every daemon_sleep seconds, until
@@ -21,7 +22,7 @@ final class BitmapDaemon implements AutoCloseable {
   private final IoTask checksums;
   private final Env env;
   private final ReentrantLock sweeping = new ReentrantLock();
-  private ScheduledFuture<?> ticks;
+  private @Nullable ScheduledFuture<?> ticks;
   private boolean closed;
 
   BitmapDaemon(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {

@@ -6,4 +6,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.core.array.internal.lifecycle;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.metadata;
 
+import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.partitioningBy;
 
 import com.google.common.primitives.ImmutableIntArray;
@@ -164,14 +165,14 @@ public final class Superblocks {
     Superblock newest = newest(set);
     Map<Boolean, List<Leg>> byBehind =
         set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
-    List<Leg> behind = byBehind.get(true);
+    List<Leg> behind = requireNonNull(byBehind.get(true));
     List<Legs.Failure> failures =
         behind.size() < 2 ? List.of() : repeat(before, behind, newest.events(), concludes);
     if (failures.isEmpty()) {
       failures = Legs.run(behind, inSync, env.io());
     }
     if (failures.isEmpty()) {
-      failures = Legs.run(byBehind.get(false), inSync, env.io());
+      failures = Legs.run(requireNonNull(byBehind.get(false)), inSync, env.io());
     }
     List<Leg> others =
         set.legs().stream().filter(leg -> !leg.isFaulty() && !leg.isInSync()).toList();

@@ -31,6 +31,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Records on the members themselves which nodes use the array, for nodes that the cluster does not
@@ -81,7 +82,7 @@ public final class OwnershipClaims {
   private final List<CompletableFuture<Void>> underWay = new ArrayList<>();
 
   private final Set<Member> busy = ConcurrentHashMap.newKeySet();
-  private ScheduledFuture<?> ticks;
+  private @Nullable ScheduledFuture<?> ticks;
   private boolean ended;
   private boolean taken;
   private volatile boolean overruled;

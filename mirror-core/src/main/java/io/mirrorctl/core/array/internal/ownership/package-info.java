@@ -8,4 +8,7 @@
  *
  * <p>Not API: may change in any release.
  */
+@NullMarked
 package io.mirrorctl.core.array.internal.ownership;
+
+import org.jspecify.annotations.NullMarked;

@@ -20,6 +20,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import org.jspecify.annotations.Nullable;
 
 /**
  * What the members' superblocks say when another node has changed them: the set by which all nodes
@@ -151,7 +152,7 @@ final class Settlement {
   }
 
   /** What the member's superblock says; null if it cannot be read. */
-  private Superblock own(Member member) {
+  private @Nullable Superblock own(Member member) {
     Found read = found.get(member);
     return read == null ? null : read.superblock();
   }

@@ -42,6 +42,7 @@ import java.util.UUID;
 import java.util.concurrent.Executor;
 import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Copies a range from the member that reads are served from to others (resync and recovery), or
@@ -397,7 +398,7 @@ public final class RangeCopy {
     return leg.isInSync() && set.inSync().size() == 1;
   }
 
-  private List<Leg> targets(MemberSet set, Leg source, Predicate<Leg> wanted) {
+  private List<Leg> targets(MemberSet set, @Nullable Leg source, Predicate<Leg> wanted) {
     return set.receiving().stream()
         .filter(leg -> source == null || leg.member() != source.member())
         .filter(wanted)
