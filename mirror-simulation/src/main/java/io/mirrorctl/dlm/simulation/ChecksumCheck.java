@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
@@ -125,7 +126,7 @@ final class ChecksumCheck {
 
   /** Begins a check that mends; on a thread of the node. */
   void mend(ClusterArray array) throws IOException {
-    var _ = array.sync().scrub(new Scrubbing.Correction.Mend()).thenAccept(this::reported);
+    Background.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
   }
 
   private void reported(ScrubReport report) {

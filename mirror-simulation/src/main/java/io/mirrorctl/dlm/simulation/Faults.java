@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.readd.FailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
@@ -461,8 +462,9 @@ final class Faults {
                 command.run(array.get());
                 return null;
               });
-      var _ =
-          done.whenComplete((_, failure) -> {
+      Background.onCompletion(
+          done,
+          (_, failure) -> {
             world
                 .trace()
                 .say(
