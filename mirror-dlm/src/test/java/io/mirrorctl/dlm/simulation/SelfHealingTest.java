@@ -142,7 +142,7 @@ class SelfHealingTest {
     assertThat(world.bitmaps().isInUse(target)).isFalse();
 
     var struck = new AtomicBoolean();
-    int step = Math.floorMod(seed + failure.ordinal(), 6);
+    int step = Math.floorMod(seed + List.of(SecondFailure.values()).indexOf(failure), 6);
     world
         .moments()
         .await(
