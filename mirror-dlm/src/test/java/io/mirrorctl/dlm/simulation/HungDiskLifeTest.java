@@ -17,9 +17,12 @@ import org.junit.jupiter.api.extension.ExtendWith;
 class HungDiskLifeTest {
   private static final Duration LIMIT = Duration.ofMinutes(2);
 
-  private final Simulation simulation = new Simulation(6);
-  private final World world =
-      new World(Profile.find("nodes").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private Simulation simulation = new Simulation(6);
+  private World world = newWorld(simulation);
+
+  private static World newWorld(Simulation simulation) {
+    return new World(Profile.find("nodes").orElseThrow(), simulation, RunTrace.unread(simulation));
+  }
 
   private void await(BooleanSupplier condition) {
     assertThat(simulation.runUntil(condition, LIMIT)).isTrue();
@@ -147,9 +150,20 @@ class HungDiskLifeTest {
     assertThat(reAdd).isCompletedExceptionally();
   }
 
-  /** One disk must stay. The simulation checks that no membership change overtakes its writes. */
+  /**
+   * One disk must stay. The simulation checks that no membership change overtakes its writes. The
+   * risk arises only if the nodes time out almost simultaneously, so several schedules are tried.
+   */
   @Test
   void theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode() throws IOException {
+    for (long seed = 0; seed < 4; seed++) {
+      simulation = new Simulation(seed);
+      world = newWorld(simulation);
+      hangEachDiskForADifferentNode();
+    }
+  }
+
+  private void hangEachDiskForADifferentNode() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
     List<SharedDisk> members = world.bitmaps().inSync();
