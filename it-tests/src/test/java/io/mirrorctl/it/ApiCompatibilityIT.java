@@ -9,6 +9,7 @@ import japicmp.cmp.JarArchiveComparatorOptions;
 import japicmp.model.AccessModifier;
 import japicmp.model.JApiClass;
 import japicmp.model.JApiCompatibility;
+import japicmp.model.JApiHasAccessModifier;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -75,6 +76,18 @@ class ApiCompatibilityIT {
     assertThat(breaks(compare(released, kept))).isEmpty();
   }
 
+  @Test
+  void onlyMembersThatProgramsCanAccessAreCompared() throws IOException {
+    List<Path> hidden = compile("public class Sample { Sample(int a) {} public Sample() {} }");
+    List<Path> visible =
+        compile("public class Sample { protected Sample(int a) {} public Sample() {} }");
+    List<Path> lost = compile("public class Sample {}");
+
+    assertThat(breaks(compare(hidden, lost))).isEmpty();
+    assertThat(breaks(compare(visible, lost))).hasSize(1);
+    assertThat(breaks(compare(visible, hidden))).hasSize(1);
+  }
+
   /** Matches the binary names of the declared types and of the types nested in them. */
   private static Predicate<String> declaredApi(Path sources) throws IOException {
     List<String> types = new ArrayList<>();
@@ -103,7 +116,23 @@ class ApiCompatibilityIT {
     options
         .getClassPathEntries()
         .addAll(Splitter.on(File.pathSeparator).splitToList(ReleasedProgram.libraries()));
-    return new JarArchiveComparator(options).compare(archives(oldClasses), archives(newClasses));
+    List<JApiClass> types =
+        new JarArchiveComparator(options).compare(archives(oldClasses), archives(newClasses));
+    // The comparator reports all members of a class, regardless of the access modifier above.
+    for (JApiClass type : types) {
+      type.getConstructors().removeIf(ApiCompatibilityIT::wasInaccessible);
+      type.getMethods().removeIf(ApiCompatibilityIT::wasInaccessible);
+      type.getFields().removeIf(ApiCompatibilityIT::wasInaccessible);
+    }
+    return types;
+  }
+
+  private static boolean wasInaccessible(JApiHasAccessModifier member) {
+    return member
+        .getAccessModifier()
+        .getOldModifier()
+        .filter(old -> old == AccessModifier.PRIVATE || old == AccessModifier.PACKAGE_PROTECTED)
+        .isPresent();
   }
 
   private static List<String> breaks(List<JApiClass> types) {
