@@ -1,4 +1,4 @@
 package picocli.stub;
 
-/** Stands in for picocli, which the engine does not have on its class path. */
+/** A stub for picocli, which is not on the engine's class path. */
 public record Option() {}

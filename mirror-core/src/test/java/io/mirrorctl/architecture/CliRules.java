@@ -4,14 +4,14 @@ import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 
 import java.util.List;
 
-/** What the command may use: see the map in ARCHITECTURE.md. */
+/** The dependency rules of the command-line modules. See the map in ARCHITECTURE.md. */
 public final class CliRules {
   private CliRules() {}
 
   /**
-   * The rules of mirror-cli, mirror-console, mirror-lab and mirror-attach.
+   * Returns the rules of mirror-cli, mirror-console, mirror-lab and mirror-attach.
    *
-   * @param root package above {@code cli}
+   * @param root the parent package of {@code cli}
    */
   public static List<Rule> under(String root) {
     return List.of(

@@ -17,9 +17,9 @@ import java.nio.channels.SelectableChannel;
 import java.nio.channels.Selector;
 import java.util.List;
 
-/** What the engine may use: see the map in ARCHITECTURE.md. */
+/** The dependency rules of the engine. See the map in ARCHITECTURE.md. */
 public final class CoreRules {
-  /** The packages of the engine; each uses itself and those before it. */
+  /** The packages of the engine. Each may use only itself and the packages before it. */
   static final List<String> LAYERS =
       List.of(
           "env", "block", "format", "bitmap", "checksum", "readd", "array", "resync", "simulation");
@@ -27,9 +27,9 @@ public final class CoreRules {
   private CoreRules() {}
 
   /**
-   * The rules of mirror-core.
+   * Returns the rules of mirror-core.
    *
-   * @param root package above {@code core}
+   * @param root the parent package of {@code core}
    */
   public static List<Rule> under(String root) {
     String core = root + ".core.";

@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Future;
 
-/** What the lock manager may use: see the map in ARCHITECTURE.md. */
+/** The dependency rules of the lock manager. See the map in ARCHITECTURE.md. */
 public final class DlmRules {
   static final String[] ZOOKEEPER = {"org.apache.curator..", "org.apache.zookeeper.."};
 
@@ -16,9 +16,9 @@ public final class DlmRules {
   private DlmRules() {}
 
   /**
-   * The rules of mirror-dlm.
+   * Returns the rules of mirror-dlm.
    *
-   * @param root package above {@code dlm}
+   * @param root the parent package of {@code dlm}
    */
   public static List<Rule> under(String root) {
     String dlm = root + ".dlm.";

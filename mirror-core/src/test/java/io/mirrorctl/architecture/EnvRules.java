@@ -37,8 +37,8 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGeneratorFactory;
 
 /**
- * Time, chance and threads come from {@code core.env}, so that a test or a simulation can give
- * others. The rules see calls, constructors and method references.
+ * The rules that require time, randomness and threads to come from {@code core.env}, so that a test
+ * or a simulation can replace them. The rules cover calls, constructors and method references.
  */
 final class EnvRules {
   private static final String ANY = "*";
@@ -78,7 +78,10 @@ final class EnvRules {
             .or(source(Calendar.class, "getInstance")));
   }
 
-  /** The node process may let its own threads idle; what a simulation drives may not. */
+  /**
+   * Returns the rule against parking threads. The node process may park its own threads, but code
+   * that a simulation drives may not.
+   */
   static Rule parking(String root, String module, String... exempt) {
     return rule(
         "no thread of " + module + " is parked for a time",
@@ -163,7 +166,7 @@ final class EnvRules {
                 && target.getRawParameterTypes().isEmpty());
   }
 
-  /** Calls that are not handed one of these by their caller. */
+  /** Matches calls that have no parameter of the given type. */
   private static DescribedPredicate<JavaAccess<?>> without(Class<?> parameter) {
     return DescribedPredicate.describe(
         "without " + parameter.getSimpleName(),

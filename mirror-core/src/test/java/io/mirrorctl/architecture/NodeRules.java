@@ -12,9 +12,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
 
-/** What the node may use, which programs embed: see the map in ARCHITECTURE.md. */
+/** The dependency rules of the node, which programs embed. See the map in ARCHITECTURE.md. */
 public final class NodeRules {
-  /** The packages of servers, and which of the others each may use. */
+  /** The server packages, each with the other packages that it may use. */
   static final Map<String, List<String>> SERVERS =
       ImmutableMap.of(
           "net", List.of(),
@@ -27,9 +27,9 @@ public final class NodeRules {
   private NodeRules() {}
 
   /**
-   * The rules of mirror-node and mirror-protocols.
+   * Returns the rules of mirror-node and mirror-protocols.
    *
-   * @param root package above {@code node} and those of the servers
+   * @param root the parent package of {@code node} and of the server packages
    */
   public static List<Rule> under(String root) {
     String node = root + ".node";
@@ -90,7 +90,7 @@ public final class NodeRules {
     return rules;
   }
 
-  /** The name of the rule that says what a server's package may use. */
+  /** Returns the name of the rule that limits the dependencies of a server package. */
   static String knowsOnly(String name) {
     return "%s knows block devices, the environment%s, nothing else of the project"
         .formatted(name, SERVERS.get(name).stream().map(", "::concat).collect(joining()));

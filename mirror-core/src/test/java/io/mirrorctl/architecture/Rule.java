@@ -7,14 +7,16 @@ import com.tngtech.archunit.lang.ArchRule;
 import java.util.stream.Stream;
 
 /**
- * A rule about who may use what.
+ * A named dependency rule.
  *
- * @param name says what is promised; test reports show it
- * @param rule finds the classes that break the promise
+ * @param name describes the rule in test reports
+ * @param rule finds the classes that violate the rule
  */
 public record Rule(String name, ArchRule rule) {
 
-  /** Every class of the modules (jars, or directories of classes) that these classes come from. */
+  /**
+   * Returns every class of the modules (jars or class directories) that contain the given classes.
+   */
   public static JavaClasses moduleOf(Class<?>... anyClasses) {
     return new ClassFileImporter()
         .importLocations(
@@ -23,9 +25,9 @@ public record Rule(String name, ArchRule rule) {
                 .toList());
   }
 
-  /** Throws an {@link AssertionError} that names every break. */
+  /** Throws an {@link AssertionError} that lists every violation. */
   public void check(JavaClasses classes) {
-    // a package that has no class yet keeps every promise
+    // A package without classes satisfies every rule.
     rule.allowEmptyShould(true).check(classes);
   }
 

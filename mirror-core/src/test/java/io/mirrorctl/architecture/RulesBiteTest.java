@@ -14,8 +14,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * Holds every rule against the classes of {@code fixture}, which break all of them: a rule that
- * finds nothing because a package is empty, or because it was written wrong, would show here.
+ * Runs every rule against the classes of {@code fixture}, which violate all of them. This exposes a
+ * rule that finds nothing because a package is empty or because the rule is written incorrectly.
  */
 class RulesBiteTest {
   private static final String ROOT = "io.mirrorctl.architecture.fixture";
@@ -31,7 +31,7 @@ class RulesBiteTest {
         .toList();
   }
 
-  /** What each rule has to find, as it stands in its report. */
+  /** Returns the violations that each rule has to find, as they appear in its report. */
   private static Map<String, List<String>> culprits() {
     var found = new LinkedHashMap<String, List<String>>();
     for (int i = 0; i < CoreRules.LAYERS.size() - 1; i++) {

@@ -1,2 +1,2 @@
-/** The import arrows of every module as rules, and the proof that each rule can fail. */
+/** The dependency rules of every module, and tests that show that each rule can fail. */
 package io.mirrorctl.architecture;

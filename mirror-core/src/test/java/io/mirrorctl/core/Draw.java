@@ -4,8 +4,8 @@ import java.util.Random;
 import java.util.function.Consumer;
 
 /**
- * Values by chance for a property that has to hold for all of them. The same ones in every run;
- * every eighth number is one of its bounds, where faults like to be.
+ * A source of random values for property-based tests. The values are the same in every run. Every
+ * eighth number is one of its bounds, where bugs are most likely.
  */
 public final class Draw {
   private final Random random;
@@ -14,7 +14,7 @@ public final class Draw {
     this.random = new Random(seed);
   }
 
-  /** Checks a property for so many draws; a failure tells which draw it was. */
+  /** Checks a property the given number of times. A failure reports which attempt failed. */
   public static void times(int tries, Consumer<Draw> property) {
     for (int seed = 0; seed < tries; seed++) {
       try {
@@ -25,7 +25,7 @@ public final class Draw {
     }
   }
 
-  /** One of these two, or a number between them. */
+  /** Returns a number from {@code min} to {@code max}, inclusive. */
   public long between(long min, long max) {
     return switch (random.nextInt(16)) {
       case 0 -> min;
@@ -34,7 +34,7 @@ public final class Draw {
     };
   }
 
-  /** One of these two, or a number between them. */
+  /** Returns a number from {@code min} to {@code max}, inclusive. */
   public int between(int min, int max) {
     return (int) between((long) min, max);
   }

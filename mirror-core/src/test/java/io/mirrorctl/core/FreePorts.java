@@ -5,16 +5,19 @@ import java.net.InetAddress;
 import java.net.ServerSocket;
 
 /**
- * Ports of the loopback address for servers that have to be told theirs. They lie below those that
- * the kernel gives to clients, and test processes that run side by side have their own, so nobody
- * takes one before its server does, or while its server is away.
+ * An allocator of loopback ports for servers whose port must be configured in advance. The ports
+ * are below the kernel's ephemeral range, and each concurrent test process has its own range. No
+ * other process therefore takes a port before its server starts, or while its server is down.
  */
 public final class FreePorts {
   private static final int LEAST = 15_000;
   private static final int PROCESSES = 64;
   private static final int EACH = 256;
 
-  /** Open as long as this process lives: the ports behind it are its own. */
+  /**
+   * A socket that stays open for the lifetime of this process, and reserves the ports that follow
+   * it.
+   */
   private static final ServerSocket GUARD = guard();
 
   private static int given;
@@ -28,13 +31,13 @@ public final class FreePorts {
       try {
         return new ServerSocket(port, 1, InetAddress.getLoopbackAddress());
       } catch (IOException _) {
-        // another process has these
+        // Another process has reserved this range.
       }
     }
     throw new IllegalStateException("other processes have all ports from %d on".formatted(LEAST));
   }
 
-  /** One that is free, and was not given out lately. */
+  /** Returns a free port that has not been returned recently. */
   public static synchronized int next() {
     int first = GUARD.getLocalPort() + 1;
     for (int tries = 1; tries < EACH; tries++) {
@@ -42,7 +45,7 @@ public final class FreePorts {
       try (var _ = new ServerSocket(port, 1, InetAddress.getLoopbackAddress())) {
         return port;
       } catch (IOException _) {
-        // taken
+        // The port is in use.
       }
     }
     throw new IllegalStateException("no free port from %d on".formatted(first));

@@ -6,9 +6,9 @@ import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
- * When tests give up what has to happen: so late that only what hangs is given up, however busy the
- * machine is. JUnit finds this by itself, in all modules, and has {@code await()} wait as long
- * where nothing else is said.
+ * The default timeout for conditions that tests wait for. It is so long that only a hang exceeds
+ * it, however busy the machine is. JUnit loads this extension automatically in all modules, and it
+ * sets the default timeout of {@code await()}.
  */
 public final class GiveUp implements BeforeAllCallback {
   public static final int SECONDS = 900;

@@ -21,7 +21,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** A 15 TiB array with chunks of 1 MiB, on sparse files (ext4 ends just below 16 TiB). */
+/**
+ * Tests a 15 TiB array with chunks of 1 MiB, on sparse files. The file size limit of ext4 is just
+ * below 16 TiB.
+ */
 class LargeArrayTest {
   private static final long TIB = 1L << 40;
   private static final long MIB = 1L << 20;

@@ -12,7 +12,7 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Which disks a new array takes. */
+/** Tests which disks a new array accepts. */
 class LocalMirrorTest {
   @TempDir private Path directory;
 

@@ -8,8 +8,8 @@ import java.net.spi.InetAddressResolverProvider;
 import java.util.stream.Stream;
 
 /**
- * Knows at once that there is no host in {@code .invalid}, which a resolver in the network may take
- * long to say. The JDK finds this by itself, in all modules.
+ * A name resolver that immediately fails lookups in {@code .invalid}, which a network resolver may
+ * take a long time to reject. The JDK loads this provider automatically in all modules.
  */
 public final class LocalNames extends InetAddressResolverProvider {
   /** A name for which no name server answers. */

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** The code blocks of the pages for users, for tests that type them. */
+/** The code blocks of the user documentation, for tests that execute them. */
 public final class Manual {
   private static final Path README = Path.of("../README.md");
   private static final Pattern USER_PAGE = Pattern.compile("\\]\\((docs/[\\w-]+\\.md)\\)");
@@ -23,10 +23,10 @@ public final class Manual {
    * A code block.
    *
    * @param page the name of its file, without a directory
-   * @param kind the word after the opening backquotes; may be empty
+   * @param kind the language tag after the opening backquotes; may be empty
    */
   public record Block(String page, int line, String kind, String text) {
-    /** Whether it is on this page and has these words. */
+    /** Returns whether this block is on the given page and contains the given words. */
     public boolean is(String onPage, String words) {
       return page.equals(onPage) && text.contains(words);
     }
@@ -37,7 +37,7 @@ public final class Manual {
     }
   }
 
-  /** The README, and the pages that it lists for others than contributors. */
+  /** Returns the README, and the pages that it lists for readers other than contributors. */
   public static List<Path> pages() {
     var pages = new ArrayList<>(List.of(README));
     read(README)
@@ -48,7 +48,7 @@ public final class Manual {
     return pages;
   }
 
-  /** All of them. */
+  /** Returns all code blocks. */
   public static List<Block> blocks() {
     var blocks = new ArrayList<Block>();
     for (Path page : pages()) {
@@ -62,8 +62,9 @@ public final class Manual {
   }
 
   /**
-   * The text of the only block of a page that has these words. {@code ManualCoverageTest} counts a
-   * block as tested if a test calls this for it with two literals.
+   * Returns the text of the only block of a page that contains these words. {@code
+   * ManualCoverageTest} counts a block as tested if a test calls this method for it with two
+   * literals.
    */
   public static String block(String page, String words) {
     List<Block> found = blocks().stream().filter(block -> block.is(page, words)).toList();

@@ -8,7 +8,7 @@ import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.slf4j.LoggerFactory;
 
-/** For tests with thousands of planted errors: no log of them. */
+/** A JUnit extension that disables logging, for tests that inject thousands of errors. */
 public final class Silent implements BeforeAllCallback, AfterAllCallback {
   private static final Logger ALL = (Logger) LoggerFactory.getLogger("io.mirrorctl");
 

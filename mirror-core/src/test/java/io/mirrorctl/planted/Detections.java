@@ -10,8 +10,8 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * The table that says what detects each planted bug. A row has tab-separated columns: the name of
- * the bug, followed either by a profile and a seed or by the name of a test.
+ * The table that records what detects each planted bug. A row has tab-separated columns: the name
+ * of the bug, followed either by a profile and a seed or by the name of a test.
  *
  * <p>Tests read the committed table and append their results to a report of the same format. {@code
  * .ci/planted} compares the two, or replaces the table with the reports.

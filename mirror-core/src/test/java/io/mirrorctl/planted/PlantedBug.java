@@ -45,9 +45,9 @@ public record PlantedBug(String name, List<Patch> patches) {
   /** Returns this bug with a shorter liveness timeout, so that a hang is detected sooner. */
   public PlantedBug hanging() {
     return with(
-        "dlm/simulation/World",
-        "PATIENCE = Duration.ofMinutes(10);",
-        "PATIENCE = Duration.ofMinutes(3);");
+        "dlm/simulation/SimulatedCluster",
+        "AWAIT_TIMEOUT = Duration.ofMinutes(10);",
+        "AWAIT_TIMEOUT = Duration.ofMinutes(3);");
   }
 
   /**
@@ -64,12 +64,12 @@ public record PlantedBug(String name, List<Patch> patches) {
     Detections.report(this, test);
   }
 
-  /** The files that have the bug in them. */
+  /** Returns the files that the bug modifies. */
   public List<String> files() {
     return patches.stream().map(Patch::file).distinct().toList();
   }
 
-  /** One of these files, with the bug in it. */
+  /** Returns the source of one of these files with the bug applied. */
   public String source(String file) throws IOException {
     String source = Files.readString(Checkout.sourceOf(file));
     for (Patch patch : patches) {

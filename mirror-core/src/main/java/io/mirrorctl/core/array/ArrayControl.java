@@ -12,190 +12,213 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * What the cluster asks of an array on this node, mostly because another node said so.
+ * The operations that the cluster layer invokes on an array on this node, usually in response to a
+ * message from another node.
  *
- * <p>Threading: {@link #halt}, {@link #expect}, {@link #stillOut} and {@link #mayChange} from any
- * thread at any time; the others one at a time, in the order in which the messages came that ask
- * for them. All may block; all but {@link #adopt} on this node's own I/O only.
+ * <p>Threading: {@link #halt}, {@link #expect}, {@link #stillOut} and {@link #mayChange} may be
+ * called from any thread at any time. The other methods are called one at a time, in the order in
+ * which the corresponding messages arrived. All methods may block; except for {@link #adopt}, they
+ * block only on this node's own I/O.
  */
 public interface ArrayControl {
 
   /**
-   * Whether this node has an incoming disk, or a member that is to receive again, as a member of
-   * this number; it reaches it then.
+   * Returns whether this node already has an incoming disk, or a member that is about to receive
+   * writes again, as the member with the given number. If so, this node can reach the disk.
    *
-   * @throws IOException if it has it and cannot follow, saying why
+   * @throws IOException if this node has the disk but cannot follow the change; the message gives
+   *     the reason
    */
   boolean reach(int number, UUID device) throws IOException;
 
   /**
-   * Another node is about to make this disk a member; it is one here when {@link #settle} finds
-   * that it was made one. It belongs to the array when this returns.
+   * Prepares for a disk that another node is about to add as a member. The disk becomes a member on
+   * this node when {@link #settle} finds that it was added. The array owns the device once this
+   * method returns.
    *
-   * @param disk open
-   * @throws IOException if it is not that disk
+   * @param disk the open device
+   * @throws IOException if the device is not the expected disk
    */
   void attach(int number, UUID device, BlockDevice disk) throws IOException;
 
   /**
-   * A disk that has not answered everything that this node has sent to it, which could still change
-   * it. Also when the array is closed: that waits for no disk that has failed.
+   * Returns the name of a disk that has outstanding requests from this node, which could still
+   * modify it. This also works after the array has been closed, because closing does not wait for
+   * failed disks.
    */
   Optional<String> stillOut();
 
-  /** Whether such a thing could change this disk; if it is no member here, it may be any. */
+  /**
+   * Returns whether an outstanding request could still modify the given disk. If the disk is not a
+   * member on this node, any outstanding request could.
+   */
   boolean mayChange(UUID device);
 
   /**
-   * Another node is about to take this member out of the array: {@link #settle} lets go of it.
+   * Prepares for the removal of a member by another node. {@link #settle} then releases the member.
    *
-   * @throws IOException if it is in use here
+   * @throws IOException if the member is in use on this node
    */
   void letGo(int number) throws IOException;
 
   /**
-   * Another node is about to give the array another size: {@link #settle} follows. Until then, or
-   * until it is {@link #withdraw withdrawn}, no write begins past the new end.
+   * Prepares for a resize by another node, which {@link #settle} then applies. Until then, or until
+   * the change is {@link #withdraw withdrawn}, no write starts beyond the new end.
    *
-   * @return the number of a member that is too small here, if one is
-   * @throws IOException if this node cannot follow for another reason
+   * @return the number of a member that is too small on this node, if there is one
+   * @throws IOException if this node cannot follow the change for another reason
    */
   OptionalInt resize(BitmapGeometry next) throws IOException;
 
   /**
-   * What was said by {@link #attach}, {@link #letGo} and {@link #resize} does not happen, unless it
-   * has.
+   * Cancels the changes prepared by {@link #attach}, {@link #letGo} and {@link #resize}, unless
+   * they have already been applied.
    */
   void withdraw();
 
   /**
-   * Tries the way to a member from here, by reading its superblock and writing the first page of
-   * this node's own slot once more as it is. Also while I/O is held; from any thread, and returns
-   * when the I/O has.
+   * Tests this node's path to a member by reading its superblock and rewriting the first page of
+   * this node's own slot unchanged. This method may be called from any thread, even while I/O is
+   * paused, and returns when its I/O has completed.
    *
-   * @throws IOException if that fails, or the member has failed
+   * @throws IOException if the I/O fails or the member is faulty
    */
   void probe(int number) throws IOException;
 
   /**
-   * Whether a member that has failed here for its silence alone has answered everything by now.
-   * That may take some seconds.
+   * Returns whether a member that failed on this node only because it timed out has since completed
+   * all its requests. The call may take several seconds.
    */
   boolean isBack(int number);
 
-  /** Those of a member on a disk server; from any thread. */
+  /** Returns the sessions of a member that is on a disk server. May be called from any thread. */
   Optional<RemoteSessions> sessions(int number);
 
-  /** Whether requests wait for this member, and it answers nothing; from any thread. */
+  /**
+   * Returns whether requests are waiting for the member and the member is not responding. May be
+   * called from any thread.
+   */
   boolean isSilent(int number);
 
-  /** Whether there is another member that has all data. */
+  /** Returns whether there is an in-sync member other than the given ones. */
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Numbers of members that others may count on, and that something could still change for which
-   * nobody here waits any more.
+   * Returns the numbers of the members that other nodes may rely on but that could still be
+   * modified by a write that this node has abandoned.
    */
   Set<Integer> withLeftWrites();
 
-  /** Numbers of the members that receive writes, those that have failed for all left out. */
+  /**
+   * Returns the numbers of the members that receive writes, excluding members that have been failed
+   * on all nodes.
+   */
   Set<Integer> receiving();
 
-  /** No member I/O begins from now on; returns when none is in flight. */
+  /** Stops new member I/O from starting, and returns when none is in flight. */
   void rest();
 
   /**
-   * Makes what clients have written durable on a member with all data, if one can; also while I/O
-   * rests.
+   * Makes the clients' writes durable on an in-sync member, if any member is able to flush. This
+   * also works while member I/O is stopped.
    */
   void flush();
 
   /**
-   * Another node is about to change the set of members: as {@link #rest}, until {@link #resume},
-   * however often it is called. What was sent to a member that has failed here is left out at
-   * first, and may still be under way: the other node asks again when it has decided about that
-   * member, and then this waits for it if the member stays.
+   * Pauses member I/O because another node is about to change the set of members. This works like
+   * {@link #rest}, but lasts until {@link #resume}, no matter how often it is called. At first,
+   * this method does not wait for requests to a member that has failed on this node, so those may
+   * still be in flight. The other node calls again after it has decided about that member, and this
+   * method then waits for those requests if the member stays.
    *
-   * @param failing numbers of members that are being failed: nothing more is sent to them
-   * @param again whether that node has had the last answer
-   * @return what the change has to go by
+   * @param failing the numbers of the members that are being failed, to which no more requests are
+   *     sent
+   * @param again whether the other node has received the previous response
+   * @return the state that the change must take into account
    */
   Held hold(Set<Integer> failing, boolean again);
 
   /**
-   * What a node reports about its own I/O when that I/O is held.
+   * A node's report about its own I/O while that I/O is paused.
    *
-   * @param failing numbers of further members that fail there
+   * @param failing the numbers of additional members that are failing on that node
    * @param missed whether a write has not reached every member, as in {@link
    *     ClusterPort.SetChange#missed}
    */
   record Held(Set<Integer> failing, boolean missed) {}
 
   /**
-   * The change is durable: reads the superblocks and goes by them, and makes this node's slot
-   * durable on members that are new in the set.
+   * Applies a change that has become durable. Reads the superblocks, adopts their state, and makes
+   * this node's slot durable on the members that are new in the set.
    *
-   * @param events what the superblocks show
-   * @throws IOException if this node cannot follow: it has to stop using the array
+   * @param events the event count in the superblocks
+   * @throws IOException if this node cannot follow the change and must stop using the array
    */
   void settle(long events) throws IOException;
 
-  /** Ends {@link #hold}, as the change is made everywhere: I/O goes on, unless it rests. */
+  /**
+   * Ends the pause begun by {@link #hold}, after the change has been applied on all nodes. I/O
+   * resumes unless {@link #rest} has stopped it.
+   */
   void resume();
 
   /**
-   * After a node died in the middle of a change, between hold and resume on all nodes: reads all
-   * superblocks, and makes what the freshest says durable on all members with higher events.
+   * Recovers from a node's death in the middle of a change. Reads all superblocks and makes the
+   * state of the most recent one durable on all members, with a higher event count. Must be called
+   * while all nodes are between hold and resume.
    *
-   * @param failing numbers of members that a node has reported as failed on that node
-   * @return empty, with nothing done, if no other member has all data
+   * @param failing the numbers of the members that any node has reported as failed locally
+   * @return the committed state, or empty if no other member is in sync, in which case nothing was
+   *     changed
    */
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
-  /** As {@link ClusterPort.SetChange#conclude}, after {@link #agree}. */
+  /** Concludes the change after {@link #agree}, as {@link ClusterPort.SetChange#conclude} does. */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
   /**
-   * The node of this slot copies these ranges from now on, in place of those it copied before, if
-   * any: no write begins there. Returns when none is in flight.
+   * Suspends writes to the ranges that the node of the given slot is about to copy. These ranges
+   * replace any that the node was copying before. Returns when no write to them is in flight.
    */
   void suspend(int slot, List<SectorRange> windows);
 
   /**
-   * Takes over the bits of a slot whose node can write no more: they are durable in this node's own
-   * slot before they are cleared in the other one, and their chunks are needed. May be called
-   * beside the other methods, and waits while a change of the members is under way.
+   * Takes over the bitmap of a slot whose node can no longer write. The bits are made durable in
+   * this node's own slot before they are cleared in the other slot, and their chunks are marked as
+   * needing a resync. This method may be called concurrently with the others, and waits while a
+   * change of the members is in progress.
    */
   void adopt(int slot) throws IOException;
 
   /**
-   * Finishes the atomic write that the node of a slot had begun when it died. Called after {@link
-   * #adopt} of the slot, and while no node can begin to copy.
+   * Completes the atomic write that the node of a slot had started when it died. Called after
+   * {@link #adopt} for that slot, and while no node can start copying.
    *
-   * @param gone the slots of all nodes that are dead: they copy nothing any more
-   * @throws IOException if that is not possible now, for example because another node copies there
+   * @param gone the slots of all dead nodes, which no longer copy anything
+   * @throws IOException if the write cannot be completed now, for example because another node is
+   *     copying that range
    */
   void finishWrite(int slot, Set<Integer> gone) throws IOException;
 
   /**
-   * Another node is about to take the array into use: it has to see soon that this one writes on
-   * the same disks. Returns at once.
+   * Notifies the array that another node is about to start using it. That node must soon be able to
+   * see that this node writes to the same disks. Returns immediately.
    */
   void expect();
 
   /**
-   * Makes this node's own slot durable on all members again, as something older may have
+   * Makes this node's own slot durable on all members again, because an older write may have
    * overwritten their metadata.
    *
-   * @param superblocks the slot whose node writes the superblocks, too, as they are. Nobody changes
-   *     the set of members meanwhile
-   * @throws IOException if that is not possible: this node has to stop using the array
+   * @param superblocks the slot whose node also rewrites the superblocks unchanged. No node changes
+   *     the set of members in the meantime
+   * @throws IOException if the rewrite fails, in which case this node must stop using the array
    */
   void rewrite(int superblocks) throws IOException;
 
   /**
-   * This node's part in the array is over: requests in flight and to come fail, nothing more is
-   * written. Returns at once; the array is still to be closed.
+   * Ends this node's use of the array. Requests in flight and future requests fail, and nothing
+   * more is written. Returns immediately; the array must still be closed.
    */
   void halt(String reason);
 

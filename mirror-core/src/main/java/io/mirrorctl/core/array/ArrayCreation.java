@@ -37,8 +37,8 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Makes a new array of disks: {@link #plan} checks everything and writes nothing, {@link #write}
- * does what was planned.
+ * Creates a new array on a set of disks. {@link #plan} validates everything without writing, and
+ * {@link #write} carries out the plan.
  */
 public final class ArrayCreation {
 
@@ -47,25 +47,26 @@ public final class ArrayCreation {
   private static final int MAX_CLUSTER_NAME_BYTES = 63;
 
   /**
-   * What is wanted.
+   * The settings for a new array.
    *
-   * @param setName the array's name as the superblocks record it, at most 31 bytes
-   * @param members disks with a role, in the order of the roles
-   * @param vacant roles that no disk has yet, as with mdadm's word {@code missing}
-   * @param spares disks without
-   * @param writeMostly which of the members are read only when no other can be
-   * @param bitmap kind of bitmap
-   * @param slots bitmap slots of a clustered array, else not looked at
-   * @param clusterName for a clustered array, else empty
-   * @param chunkBytes bitmap chunk; 0 for the default
-   * @param sizeSectors sectors to use of each member; 0 for as many as possible
-   * @param assumeClean the members are taken to be equal: nothing is resynced
-   * @param force also on disks that hold other data
-   * @param badBlockLog members of a clustered array log places that they cannot write, instead of
-   *     being failed; others have such a log anyway, as with mdadm
-   * @param logicalBlockSize bytes of the least request that the array takes, for Linux 6.19 or
-   *     later to know too: a power of two from 512 to 4096, or 0 for what the disks have
-   * @param checksums which reads are verified; empty for an array without checksums
+   * @param setName the array's name as recorded in the superblocks, at most 31 bytes
+   * @param members the disks that have a role, in role order
+   * @param vacant the roles that have no disk yet, as with mdadm's keyword {@code missing}
+   * @param spares the disks that have no role
+   * @param writeMostly the members that are read only when no other member can be read
+   * @param bitmap the kind of bitmap
+   * @param slots the number of bitmap slots of a clustered array; ignored otherwise
+   * @param clusterName the cluster name for a clustered array; empty otherwise
+   * @param chunkBytes the bitmap chunk size, or 0 for the default
+   * @param sizeSectors the number of sectors to use on each member, or 0 for as many as possible
+   * @param assumeClean whether to assume that the members are identical and skip the resync
+   * @param force whether to use disks that contain other data
+   * @param badBlockLog whether the members of a clustered array log the sectors that they cannot
+   *     write instead of being failed. Other arrays always have such a log, as with mdadm
+   * @param logicalBlockSize the size in bytes of the smallest request that the array accepts, which
+   *     is also recorded for Linux 6.19 and later: a power of two from 512 to 4096, or 0 to use the
+   *     block size of the disks
+   * @param checksums which reads are verified, or empty for an array without checksums
    */
   public record Request(
       String setName,
@@ -84,7 +85,7 @@ public final class ArrayCreation {
       int logicalBlockSize,
       Optional<Checksums.Verify> checksums) {
 
-    /** Without checksums. */
+    /** Creates a request for an array without checksums. */
     public Request(
         String setName,
         List<? extends BlockDevice> members,
@@ -118,7 +119,10 @@ public final class ArrayCreation {
           Optional.empty());
     }
 
-    /** The same with checksums, for which the array leaves a thousandth of each disk free. */
+    /**
+     * Returns a copy of this request with checksums enabled. The array reserves a thousandth of
+     * each disk for them.
+     */
     public Request withChecksums(Checksums.Verify reads) {
       return new Request(
           setName,
@@ -138,12 +142,12 @@ public final class ArrayCreation {
           Optional.of(reads));
     }
 
-    /** Of members and vacant roles. */
+    /** Returns the number of roles, which is the number of members plus the vacant roles. */
     public int raidDisks() {
       return members.size() + vacant.size();
     }
 
-    /** The number of each disk, members first: a member's is its role. */
+    /** Returns the device number of each disk, members first. A member's number equals its role. */
     public ImmutableIntArray numbers() {
       var numbers = ImmutableIntArray.builder();
       for (int role = 0; role < raidDisks(); role++) {
@@ -157,7 +161,9 @@ public final class ArrayCreation {
       return numbers.build();
     }
 
-    /** With a disk for each role, and blocks as the disks have them. */
+    /**
+     * Creates a request with a disk for every role, and with the logical block size of the disks.
+     */
     public Request(
         String setName,
         List<? extends BlockDevice> members,
@@ -208,7 +214,7 @@ public final class ArrayCreation {
     this.env = env;
   }
 
-  /** Looks whether the array can be made. */
+  /** Validates that the array can be created and computes its layout, without writing anything. */
   public static ArrayCreation plan(Request request, Env env) throws IOException {
     if (request.members().isEmpty() || request.raidDisks() > MemberSet.MAX_MEMBERS) {
       throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
@@ -242,11 +248,14 @@ public final class ArrayCreation {
     return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), env);
   }
 
-  /** Sectors of an array that leaves room for its checksums on a member with this layout. */
+  /**
+   * Returns the size in sectors of an array that leaves room for its checksums on a member with the
+   * given layout.
+   */
   private static long sizeBesideChecksums(Request request, MemberLayout layout)
       throws ArrayException {
     if (request.bitmap() == BitmapKind.NONE) {
-      throw ArrayException.failed("checksums need a write-intent bitmap; leave out --bitmap none");
+      throw ArrayException.failed("checksums need a write-intent bitmap; omit --bitmap none");
     }
     long most =
         ChecksumArea.largestArray(
@@ -254,7 +263,7 @@ public final class ArrayCreation {
     long wanted = request.sizeSectors() == 0 ? most : layout.size() * SectorRange.SECTOR_BYTES;
     if (wanted > most || wanted < ChecksumArea.BLOCK_BYTES) {
       throw ArrayException.failed(
-          "with checksums the array needs 4K at least, and the disks have room for %dK; change --size, or take larger disks"
+          "with checksums the array needs at least 4K, and the disks have room for %dK; change --size, or use larger disks"
               .formatted(most >> 10));
     }
     return wanted / SectorRange.SECTOR_BYTES;
@@ -278,7 +287,10 @@ public final class ArrayCreation {
     return request.badBlockLog() ? required(layout.withBadBlockLog(), disk) : layout;
   }
 
-  /** Sectors of 512 bytes in the largest sector of all disks: the array ends with a whole one. */
+  /**
+   * Returns the largest sector size of all disks, in units of 512 bytes. The size of the array is a
+   * multiple of it.
+   */
   private static long unitSectors(List<BlockDevice> disks) {
     return disks.stream()
         .mapToLong(disk -> disk.blockSizes().minimum() / SectorRange.SECTOR_BYTES)
@@ -311,34 +323,37 @@ public final class ArrayCreation {
     }
   }
 
-  /** The UUID the array gets. */
+  /** Returns the UUID of the new array. */
   public UUID setUuid() {
     return setUuid;
   }
 
-  /** How each member is laid out. */
+  /** Returns the on-disk layout of the members. */
   public MemberLayout layout() {
     return layouts.getFirst();
   }
 
   /**
-   * Writes bitmaps, then superblocks; a disk that has its superblock has all the rest. If it fails
-   * half-way, the disks done so far carry an array of which members are missing.
+   * Writes the bitmaps and then the superblocks, so that a disk that has its superblock also has
+   * all other metadata. If this method fails partway, the disks written so far form an array with
+   * missing members.
    */
   public void write() throws IOException {
     for (int number = 0; number < disks.size(); number++) {
       writeBeforeSuperblock(disks.get(number), layouts.get(number));
     }
-    Instant now = env.wallClock().instant(); // one: members must agree on ctime
+    // Use a single timestamp, because the members must agree on ctime.
+    Instant now = env.wallClock().instant();
     for (int number = 0; number < disks.size(); number++) {
       Superblocks.store(disks.get(number), superblock(number, now));
     }
   }
 
   /**
-   * As {@link #write}, on disks that may have superblocks. Those go first, so that whenever this
-   * ends no disk is a member of the old array with half of the new one's bitmap. If it fails, none
-   * is a member of the new one.
+   * Writes the array like {@link #write}, on disks that may already have superblocks. The old
+   * superblocks are erased first, so that an interruption never leaves a member of the old array
+   * with part of the new array's bitmap. If this method fails, no disk is a member of the new
+   * array.
    */
   public void overwrite() throws IOException {
     for (BlockDevice disk : disks) {
@@ -392,7 +407,10 @@ public final class ArrayCreation {
     disk.flush();
   }
 
-  /** That is all: without valid marks, all pages count as marked. */
+  /**
+   * Writes the checksum label. Nothing else needs to be written, because all pages count as marked
+   * when there are no valid marks.
+   */
   private void writeChecksumLabel(BlockDevice disk, MemberLayout layout, Checksums.Verify reads)
       throws IOException {
     long bytes = layout.size() * SectorRange.SECTOR_BYTES;
@@ -455,7 +473,10 @@ public final class ArrayCreation {
     return builder.build();
   }
 
-  /** As long as mdadm makes it: the superblock fills whole sectors. */
+  /**
+   * Returns the role table, with the same length as mdadm uses, so that the superblock fills whole
+   * sectors.
+   */
   private ImmutableIntArray roles() {
     int bytes = 256 + 2 * (request.raidDisks() + request.spares().size());
     int length =

@@ -13,78 +13,89 @@ public sealed interface ArrayEvent {
   /** A member is no longer used. */
   record MemberFailed(String disk, String cause) implements ArrayEvent {}
 
-  /** A disk joined the array as a spare or with a role. */
+  /** A disk joined the array, either as a spare or with a role. */
   record MemberAdded(String disk) implements ArrayEvent {}
 
-  /** A disk left the array. */
+  /** A disk was removed from the array. */
   record MemberRemoved(String disk) implements ArrayEvent {}
 
-  /** A member is being filled. */
+  /** The rebuild of a member has started. */
   record RecoveryStarted(String disk, boolean byBitmap) implements ArrayEvent {}
 
-  /** A member holds all data from now on. */
+  /** A member now has a complete and current copy of the data. */
   record MemberInSync(String disk) implements ArrayEvent {}
 
-  /** A read error was mended by rewriting the sectors from another member. */
+  /** A read error was repaired by rewriting the sectors from another member. */
   record ReadErrorCorrected(String disk, SectorRange range, int count) implements ArrayEvent {}
 
-  /** A member that stays in sync has so many sectors that are read and written elsewhere. */
+  /**
+   * The bad-block log of a member changed and now lists the given number of sectors, which are read
+   * from and written to other members. The member stays in sync.
+   */
   record BadBlocksLogged(String disk, long sectors) implements ArrayEvent {}
 
-  /** A read failed on the last in-sync member; the client got the error. */
+  /** A read failed on the last in-sync member, and the client received the error. */
   record ReadFailed(String disk, SectorRange range, String cause) implements ArrayEvent {}
 
-  /** A write failed on every in-sync member; the client got the error. */
+  /** A write failed on every in-sync member, and the client received the error. */
   record WriteFailed(SectorRange range, String cause) implements ArrayEvent {}
 
-  /** The storage of a member came back and may have lost writes that were not flushed. */
+  /** The storage of a member reconnected and may have lost writes that had not been flushed. */
   record UnflushedWritesLost(String disk) implements ArrayEvent {}
 
   /**
-   * Another disk answers in the place of a member, which counts as away; nothing is written there.
+   * A different disk responds in place of a member. The member is treated as unreachable, and
+   * nothing is written to the other disk.
    *
-   * @param found what that disk has, for people
+   * @param found a human-readable description of the other disk's content
    */
   record OtherDisk(String disk, String found) implements ArrayEvent {}
 
-  /** A disk did not match a checksum, and was rewritten from one that does. */
+  /** A disk did not match a checksum and was rewritten from a disk that does. */
   record WrongDataCorrected(String disk, SectorRange range) implements ArrayEvent {}
 
-  /** The disks differ, and none matches its checksum; clients get an error there. */
+  /** The disks differ, and none matches its checksum. Clients receive an error for this range. */
   record WrongData(SectorRange range) implements ArrayEvent {}
 
   /**
-   * No disk matches its checksum, and no disk contradicts another: the data or the checksum is
-   * wrong. Clients get the data.
+   * No disk matches its checksum, but the disks do not differ, so either the data or the checksum
+   * is wrong. Clients receive the data.
    */
   record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
 
   /**
-   * The checksums that the array had do not count any more.
+   * The array's existing checksums are no longer valid.
    *
-   * @param reason why, and whether they are made anew; for people
+   * @param reason a human-readable explanation, including whether the checksums are recomputed
    */
   record ChecksumsVoid(String reason) implements ArrayEvent {}
 
-  /** Copying or checking began. */
+  /** A copy or check operation has started. */
   record SyncStarted(String action) implements ArrayEvent {}
 
-  /** Copying or checking ended; outcome is done, interrupted or failed with a reason. */
+  /**
+   * A copy or check operation has ended. The outcome is done, interrupted, or failed with a reason.
+   */
   record SyncFinished(String action, String outcome) implements ArrayEvent {}
 
-  /** The superblock's events rose because the set of members or its state changed. */
+  /**
+   * The event count in the superblocks increased because the set of members or their state changed.
+   */
   record SuperblocksWritten(long events) implements ArrayEvent {}
 
   /**
-   * A node that is not in this cluster has the array in use too: all requests fail, and nothing
-   * more is written.
+   * A node outside this cluster is also using the array. All requests fail, and nothing more is
+   * written.
    */
   record Overruled(String reason) implements ArrayEvent {}
 
   /** The array was stopped. */
   record Stopped() implements ArrayEvent {}
 
-  /** Called for every event, on the thread that caused it: must return soon and never call back. */
+  /**
+   * Receives every event, on the thread that caused it. The listener must return quickly and must
+   * never call back into the array.
+   */
   @FunctionalInterface
   interface Listener {
     void happened(ArrayEvent event);

@@ -4,19 +4,25 @@ import com.google.common.base.Throwables;
 import java.io.IOException;
 import java.util.List;
 
-/** A request to an array, or to make or assemble one, was not carried out; nothing was changed. */
+/**
+ * Thrown when an operation on an array, or a request to create or assemble an array, was not
+ * carried out. Nothing was changed.
+ */
 public final class ArrayException extends IOException {
   private static final long serialVersionUID = 1L;
 
-  /** Why it was not carried out. */
+  /** The reason why the operation was not carried out. */
   public enum Reason {
-    /** It cannot be done: a disk is unreadable, no such member, wrong state. */
+    /**
+     * The operation is impossible, for example because a disk is unreadable, the member does not
+     * exist, or the state does not allow it.
+     */
     FAILED,
-    /** It could be done, and might destroy data; the message says what is at risk. */
+    /** The operation is possible but might destroy data. The message says what is at risk. */
     PROTECTED
   }
 
-  /** What it takes to start an array whose assembly was refused. */
+  /** The action that is needed to start an array whose assembly was refused. */
   public enum Remedy {
     /** Only the message describes what to do. */
     UNSPECIFIED,
@@ -39,29 +45,29 @@ public final class ArrayException extends IOException {
     this.remedy = remedy;
   }
 
-  /** What was asked for cannot be done. */
+  /** Returns an exception for an operation that is impossible. */
   public static ArrayException failed(String message) {
     return new ArrayException(Reason.FAILED, message, null);
   }
 
-  /** What was asked for cannot be done, because of another error. */
+  /** Returns an exception for an operation that is impossible because of another error. */
   public static ArrayException failed(String message, Throwable cause) {
     return new ArrayException(Reason.FAILED, message, cause);
   }
 
-  /** What was asked for is refused to protect data. */
+  /** Returns an exception for an operation that is refused to protect data. */
   public static ArrayException refused(String message) {
     return new ArrayException(Reason.PROTECTED, message, null);
   }
 
-  /** The same, said of an array of this name. */
+  /** Returns an equivalent exception whose message begins with the name of the array. */
   public ArrayException about(String array) {
     return getMessage().startsWith(array + " ") || getMessage().startsWith(array + ":")
         ? this
         : new ArrayException(reason, array + ": " + getMessage(), this);
   }
 
-  /** The same, after what led to it. */
+  /** Returns an equivalent exception whose message begins with the given causes. */
   public ArrayException after(List<String> causes) {
     return causes.isEmpty()
         ? this

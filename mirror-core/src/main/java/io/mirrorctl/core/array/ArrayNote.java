@@ -29,14 +29,15 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A note that the array's user keeps on its disks, so that it goes wherever they go. Disks that
- * come later get it, too. Linux and earlier releases leave it alone.
+ * A short text that the array's user stores on the member disks, so that the text moves with them.
+ * Disks that are added later also receive it. Linux and earlier releases do not modify it.
  *
- * <p>A program that leaves the note alone can make it obsolete. To detect that, a clean stop seals
- * the note with the array's event count. If the count differs at the next assembly, such a program
- * has used the array in between.
+ * <p>A program that does not maintain the note can make it obsolete. To detect that, a clean stop
+ * seals the note with the array's event count. If the count differs at the next assembly, such a
+ * program has used the array in between.
  *
- * <p>Threading: any thread. If several nodes use the array, they agree on which of them writes.
+ * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on
+ * which of them writes the note.
  */
 public final class ArrayNote {
   private static final System.Logger LOG = System.getLogger(ArrayNote.class.getName());
@@ -51,7 +52,7 @@ public final class ArrayNote {
   private final Env env;
   private final ReentrantLock writing = new ReentrantLock();
 
-  /** Whether anybody on this node has asked for it: else no disk is looked at. */
+  /** Whether the note has been used on this node. Until then, no disk is accessed for it. */
   private volatile boolean used;
 
   private final long eventsAtAssembly;
@@ -76,7 +77,10 @@ public final class ArrayNote {
     this.eventsAtAssembly = members.current().events();
   }
 
-  /** Whether a program that does not maintain the note has used the array since it was sealed. */
+  /**
+   * Returns whether a program that does not maintain the note has used the array since the note was
+   * sealed.
+   */
   public boolean isStale(Note note) {
     return note.seal() != 0 && note.seal() != eventsAtAssembly;
   }
@@ -127,11 +131,11 @@ public final class ArrayNote {
   }
 
   /**
-   * The note that was written last; its text is empty if it was taken back. Disks that have an
-   * older one get it, too.
+   * Returns the most recently written note, whose text is empty if the note was cleared. Disks that
+   * have an older note are updated.
    *
-   * @return empty if there never was one
-   * @throws IOException if no disk with all data could be read
+   * @return the note, or empty if none was ever written
+   * @throws IOException if no in-sync disk could be read
    */
   public Optional<Note> read() throws IOException {
     used = true;
@@ -143,9 +147,9 @@ public final class ArrayNote {
   }
 
   /**
-   * What the disks have.
+   * The result of reading the note from the disks.
    *
-   * @param isAnyBehind whether one of them lacks the newest note
+   * @param isAnyBehind whether any disk lacks the newest note
    */
   private record Newest(Optional<Note> note, boolean isAnyBehind) {}
 
@@ -173,10 +177,12 @@ public final class ArrayNote {
   }
 
   /**
-   * Keeps a text in place of the one before; durable on all disks when this returns.
+   * Stores a text in place of the previous one. The text is durable on all disks when this method
+   * returns.
    *
-   * @param text empty to take the note back
-   * @return the note's number; 0 if a disk has no room for it, and the note before is taken back
+   * @param text the new text, or an empty string to clear the note
+   * @return the number of the note, or 0 if a disk has no room for it, in which case the previous
+   *     note is cleared
    */
   public long write(String text) throws IOException {
     return write(text, 0);
@@ -216,7 +222,7 @@ public final class ArrayNote {
         .toAcknowledge();
   }
 
-  /** A disk that begins to be filled, or holds all data now, gets the note. */
+  /** Copies the note to a disk whose rebuild has started or that has become in sync. */
   void happened(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
@@ -235,7 +241,7 @@ public final class ArrayNote {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: a new disk lacks the array''s note: {1}",
+          "{0}: cannot copy the LUN label to a new disk: {1}",
           access.name(),
           e.getMessage());
     } finally {
@@ -243,7 +249,10 @@ public final class ArrayNote {
     }
   }
 
-  /** Asked inside the gate, as the bitmap may get another size. */
+  /**
+   * Returns the member's note area, if it has one. Writes call this inside the I/O gate, because
+   * the size of the bitmap may change.
+   */
   private Optional<NoteArea> area(Member member) {
     Superblock own = member.superblock();
     if (!ClaimArea.fits(member.device())) {

@@ -6,21 +6,23 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * How an array is assembled and run.
+ * The options with which an array is assembled and run.
  *
- * @param readOnly write nothing at all, neither data nor metadata
- * @param run start although members are missing that the freshest superblock expects
- * @param force take disks on which something may be younger than their superblocks, and erase it;
- *     take a clustered array for this node alone; other nodes must not have it. On a shared array:
- *     take it although the members record another owner, if that owner is inactive
- * @param readPolicy which member reads go to
- * @param maxReadErrors a member with more read errors than that, since assembly, is failed
- * @param claimedBy the node name that the members of a clustered array record for others while this
- *     node has the array for itself. The array is then refused, even with force, while others claim
- *     it. Empty: no claim is written or checked. A shared array gets the name from its {@link
- *     ClusterPort}
- * @param diskTimeout how long a member may answer nothing before the array goes on without it, as
- *     after an error; zero: for ever. The last in-sync member is waited for in any case
+ * @param readOnly whether to write nothing at all, neither data nor metadata
+ * @param run whether to start the array even if members that the most recent superblock expects are
+ *     missing
+ * @param force whether to use disks that may contain content newer than their superblocks, erasing
+ *     that content, and whether to use a clustered array on this node alone, in which case no other
+ *     node may be using it. For a shared array, whether to use it although the members record
+ *     another owner, provided that owner is inactive
+ * @param readPolicy the policy that selects the member for each read
+ * @param maxReadErrors the number of read errors since assembly above which a member is failed
+ * @param claimedBy the node name to store in the ownership record of a clustered array while this
+ *     node uses the array alone. Assembly is then refused, even with force, while other nodes claim
+ *     the array. If empty, no ownership record is written or checked. A shared array gets the name
+ *     from its {@link ClusterPort}
+ * @param diskTimeout how long a member may be unresponsive before the array continues without it,
+ *     as after an error; zero means no timeout. The array always waits for the last in-sync member
  */
 public record ArrayOptions(
     boolean readOnly,
@@ -31,18 +33,22 @@ public record ArrayOptions(
     Optional<String> claimedBy,
     Duration diskTimeout) {
 
-  /** As long as Linux gives a disk for a request. */
+  /** The default disk timeout, which equals Linux's timeout for a disk request. */
   public static final Duration DISK_TIMEOUT = Duration.ofSeconds(30);
 
-  /** Read and write, complete arrays only. 20 read errors: md's own limit. */
+  /**
+   * The default options: read-write access, complete arrays only, and md's own limit of 20 read
+   * errors.
+   */
   public static final ArrayOptions DEFAULT =
       new ArrayOptions(false, false, false, ReadPolicy.LOCAL, 20, Optional.empty());
 
   public ArrayOptions {
-    checkArgument(!diskTimeout.isNegative(), "a disk time-out of %s", diskTimeout);
+    checkArgument(
+        !diskTimeout.isNegative(), "the disk timeout must not be negative: %s", diskTimeout);
   }
 
-  /** With {@link #DISK_TIMEOUT}. */
+  /** Creates options with the default {@link #DISK_TIMEOUT}. */
   public ArrayOptions(
       boolean readOnly,
       boolean run,

@@ -11,25 +11,28 @@ public final class ArrayRedo {
     this.reservation = reservation;
   }
 
-  /** Whether the array's end is taken for atomic writes, even if there are none at the moment. */
+  /**
+   * Returns whether the end of the array is reserved for atomic writes, even if none are in
+   * progress.
+   */
   public boolean isThere() {
     return reservation.isThere();
   }
 
   /**
-   * Takes the end of the array for atomic writes; clients lose it.
+   * Reserves the end of the array for atomic writes, which makes that space unavailable to clients.
    *
-   * @param force whether what lies there may be lost
-   * @throws ArrayException if something does
+   * @param force whether existing data in that space may be destroyed
+   * @throws ArrayException if the space contains data and {@code force} is false
    */
   public void create(boolean force) throws IOException {
     reservation.create(force);
   }
 
   /**
-   * Gives the end of the array back to clients, as zeroes.
+   * Returns the end of the array to clients, filled with zeros.
    *
-   * @throws IOException if other nodes have the array in use; nothing has changed then
+   * @throws IOException if other nodes are using the array, in which case nothing has changed
    */
   public void erase() throws IOException {
     reservation.erase();

@@ -5,17 +5,17 @@ import io.mirrorctl.core.format.BitmapKind;
 import java.util.UUID;
 
 /**
- * An array as it is at one moment.
+ * A snapshot of the state of an array.
  *
- * @param uuid set_uuid
+ * @param uuid the array's UUID (set_uuid)
  * @param setName the name in the superblock
- * @param sizeSectors array size
- * @param logicalBlockBytes the least that clients read or write, as the superblocks record it; 0 if
- *     they do not
- * @param bitmapChunkBytes 0 without bitmap
- * @param dirtyChunks bits set in this node's slot
- * @param neededChunks chunks in which in-sync members may differ
- * @param degraded whether a role has no in-sync member
+ * @param sizeSectors the size of the array
+ * @param logicalBlockBytes the smallest unit that clients read or write, as recorded in the
+ *     superblocks, or 0 if they record none
+ * @param bitmapChunkBytes the bitmap chunk size, or 0 if there is no bitmap
+ * @param dirtyChunks the number of bits set in this node's slot
+ * @param neededChunks the number of chunks in which in-sync members may differ
+ * @param degraded whether any role has no in-sync member
  */
 public record ArrayStatus(
     UUID uuid,
@@ -35,12 +35,13 @@ public record ArrayStatus(
     ImmutableList<MemberStatus> members) {
 
   /**
-   * A member.
+   * The status of one member.
    *
-   * @param role -1 for spares and faulty members
-   * @param state as in {@link MemberState}
-   * @param readErrors read errors since assembly
-   * @param badSectors that are in its bad-block log, and so read from other members
+   * @param role the member's role, or -1 for spares and faulty members
+   * @param state the member's state; see {@link MemberState}
+   * @param readErrors the number of read errors since assembly
+   * @param badSectors the number of sectors in the member's bad-block log, which are read from
+   *     other members
    * @param deviceUuid the disk's own UUID
    */
   public record MemberStatus(

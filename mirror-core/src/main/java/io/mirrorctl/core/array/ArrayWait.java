@@ -3,49 +3,50 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableList;
 
 /**
- * Something in an array that requests wait for at this moment, or would. Times are milliseconds
- * since it began.
+ * A condition in an array that currently blocks requests, or would block them if there were any.
+ * Times are in milliseconds since the condition began.
  */
 public sealed interface ArrayWait {
 
-  /** How long it has lasted. */
+  /** Returns how long the condition has lasted. */
   long millis();
 
   /**
-   * Member I/O is held, as the set of members is being changed.
+   * Member I/O is paused because the set of members is being changed.
    *
-   * @param requests that wait for its end
-   * @param inFlight that began before, and whose end is waited for
+   * @param requests the number of requests that are waiting for the change to finish
+   * @param inFlight the number of earlier requests that must complete before the change can proceed
    */
   record Held(int requests, int inFlight, long millis) implements ArrayWait {}
 
   /**
-   * Writes wait because another node copies where they go.
+   * Writes are waiting because another node is copying their range.
    *
-   * @param slot of that node
-   * @param requests that wait
-   * @param millis since the first of them came
+   * @param slot the slot of that node
+   * @param requests the number of waiting requests
+   * @param millis the time since the first of them arrived
    */
   record Suspended(int slot, int requests, long millis) implements ArrayWait {}
 
   /**
-   * Members have failed, and nothing is acknowledged before the superblocks of the others say so.
+   * Members have failed, and no write is acknowledged until the superblocks of the other members
+   * record the failure.
    *
-   * @param disks that failed
+   * @param disks the disks that failed
    */
   record Unrecorded(ImmutableList<String> disks, long millis) implements ArrayWait {}
 
   /**
-   * A member's own disk is away, and another one answers in its place.
+   * A member's disk is unreachable, and a different disk responds in its place.
    *
-   * @param found what that disk has, for people
+   * @param found a human-readable description of the other disk's content
    */
   record OtherDisk(String disk, String found, long millis) implements ArrayWait {}
 
   /**
    * Pages of the write-intent bitmap are being written to the members.
    *
-   * @param requests that wait for them
+   * @param requests the number of requests that are waiting for those pages
    */
   record PagesUnderWay(int requests, long millis) implements ArrayWait {}
 }

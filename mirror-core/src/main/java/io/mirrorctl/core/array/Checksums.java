@@ -15,18 +15,21 @@ import java.util.Optional;
 public final class Checksums {
   /** Selects the client reads that are verified. */
   public enum Verify {
-    /** Whole blocks, if their checksums are in memory or cheap to get. */
+    /** Verifies reads of whole blocks whose checksums are in memory or cheap to load. */
     CACHED,
-    /** All, at the cost of more reads. */
+    /** Verifies all reads, at the cost of additional disk reads. */
     ALL
   }
 
   /**
-   * How far an array is protected, and what was found since it was assembled on this node.
+   * The checksum coverage of an array, and the errors found since the array was assembled on this
+   * node.
    *
-   * @param coveredBytes how much of the array has checksums; the rest gets them in the background
-   * @param wrongBlocks by disk, blocks of 4096 bytes that were wrong there and right on another
-   * @param unresolvedBlocks how often a block matched its checksum on no disk
+   * @param coveredBytes the number of bytes that have checksums; the remaining checksums are
+   *     computed in the background
+   * @param wrongBlocks for each disk, the number of 4096-byte blocks that were incorrect on that
+   *     disk and correct on another
+   * @param unresolvedBlocks the number of times that a block did not match its checksum on any disk
    */
   public record Status(
       long coveredBytes,
@@ -40,7 +43,7 @@ public final class Checksums {
     this.checksums = checksums;
   }
 
-  /** What is to be done in the background. */
+  /** Returns the checksum work that must be done in the background. */
   public ChecksumWork work() {
     return checksums.work();
   }
@@ -50,44 +53,50 @@ public final class Checksums {
     return checksums.isEnabled();
   }
 
-  /** Empty if the array has no checksums. */
+  /** Returns the status of the checksums, or empty if the array has none. */
   public Optional<Status> status() {
     return checksums.status();
   }
 
-  /** Whether this node has marked pages: if it leaves, another one has to take them over. */
+  /**
+   * Returns whether this node has marked pages, which another node must take over if this node
+   * leaves.
+   */
   public boolean hasMarks() {
     return checksums.hasMarks();
   }
 
   /**
-   * Gives the array checksums, which are then made in the background. If it has them, only changes
-   * which reads are verified.
+   * Enables checksums, which are then computed in the background. If the array already has
+   * checksums, this method changes only which reads are verified.
    *
-   * @throws ArrayException as {@link #checkOn}, or if another node refuses
+   * @throws ArrayException if {@link #checkOn} fails, or if another node refuses the change
    */
   public void turnOn(Verify reads) throws IOException {
     checksums.turnOn(reads);
   }
 
-  /** The same with smaller pages, for simulations of small arrays. */
+  /**
+   * Enables checksums like {@link #turnOn(Verify)}, but with smaller pages, for simulations of
+   * small arrays.
+   */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
     checksums.turnOn(reads, valuesPerPage);
   }
 
   /**
-   * Looks whether the array could have checksums.
+   * Verifies that checksums can be enabled for the array.
    *
-   * @throws ArrayException if it has no bitmap, or a disk has no room for them
+   * @throws ArrayException if the array has no bitmap, or a disk has no room for checksums
    */
   public void checkOn() throws IOException {
     checksums.checkOn();
   }
 
   /**
-   * The array has no checksums from now on. Their place stays unused until the array grows.
+   * Disables checksums. Their space remains unused until the array grows.
    *
-   * @throws ArrayException if another node refuses
+   * @throws ArrayException if another node refuses the change
    */
   public void turnOff() throws IOException {
     checksums.turnOff();

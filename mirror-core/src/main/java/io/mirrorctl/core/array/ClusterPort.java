@@ -20,49 +20,55 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * What an array asks of the cluster it belongs to. An array that one node has for itself uses
- * {@link #singleNode} and knows no difference.
+ * The interface through which an array coordinates with its cluster. An array that one node uses
+ * exclusively has {@link #singleNode} and otherwise runs the same code.
  *
- * <p>Threading: any thread but the cluster's own. Methods that throw may block.
+ * <p>Threading: may be called from any thread except the cluster's own. Methods that declare
+ * exceptions may block.
  */
 public interface ClusterPort {
 
-  /** The number of this node's own bitmap slot. */
+  /** Returns the number of this node's bitmap slot. */
   int slot();
 
-  /** Whether other nodes may have the array too: then its metadata is changed only by agreement. */
+  /**
+   * Returns whether other nodes may also use the array, in which case its metadata is changed only
+   * by agreement.
+   */
   boolean isShared();
 
   /**
-   * The slots of the other nodes that have the array in use, or none. What it says stays true while
-   * the array is being assembled and inside {@link SetChange#commit}, as nobody can join then.
+   * Returns the slots of the other nodes that use the array; may be empty. The result remains valid
+   * while the array is being assembled and during {@link SetChange#commit}, because no node can
+   * join then.
    */
   Set<Integer> otherSlots();
 
   /**
-   * How often a slot has begun to wait for a takeover; negative while one waits. What was copied
-   * between two equal answers was copied while nobody died.
+   * Returns how many times a slot has started waiting for a takeover, or a negative number while a
+   * slot is waiting. If two calls return the same count, no node died while data was copied between
+   * them.
    */
   long deaths();
 
   /**
-   * Whether a member that fails here is looked at before it is failed for all: only the path to it
-   * may be lost. Then it is among {@link SetChange#suspects} until it is {@link SetChange#confirm
-   * confirmed}.
+   * Returns whether a member that fails on this node is probed before it is failed on all nodes,
+   * because only the path to it may be lost. Such a member is among the {@link SetChange#suspects}
+   * until it is {@link SetChange#confirm confirmed}.
    */
   default boolean checksPaths() {
     return false;
   }
 
   /**
-   * No in-sync member could do what a client asked. No member is failed for that, but this node may
-   * have lost its paths. Returns at once.
+   * Reports that a client request failed on every in-sync member. No member is failed for that, but
+   * this node may have lost its paths. Returns immediately.
    */
   default void allFailed() {}
 
   /**
-   * Requests wait for a disk server to which this node has no connection. Called again and again
-   * while that lasts. Returns at once.
+   * Reports that requests are waiting for a disk server to which this node has no connection.
+   * Called repeatedly while that lasts. Returns immediately.
    */
   default void serverUnreachable() {}
 
@@ -78,13 +84,14 @@ public interface ClusterPort {
   default void confirmUnreachable(int number, Runnable confirmed) {}
 
   /**
-   * Makes a change of the set of members on every node (docs/protocols/array.md, A change of
-   * members). When no other node can make one: ends at once if the change says that it {@link
-   * SetChange#isDone is done}; else all nodes stop starting member I/O and drain what is in flight,
-   * {@link SetChange#commit} runs here, all nodes read what it wrote, and I/O runs again.
+   * Changes the set of members on every node (docs/protocols/array.md, A change of members). The
+   * method first waits until no other node can make a change, and returns immediately if the change
+   * {@link SetChange#isDone is done} by then. Otherwise all nodes stop starting member I/O and
+   * drain the requests in flight, {@link SetChange#commit} runs on this node, all nodes read what
+   * it wrote, and I/O resumes.
    *
-   * @throws IOException if the change was not begun, or {@link SetChange#commit} threw: this node's
-   *     part in the array is over then
+   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; this node
+   *     can then no longer use the array
    */
   void transact(SetChange change) throws IOException;
 
@@ -96,7 +103,7 @@ public interface ClusterPort {
    */
   default void refuseStale(AvailableDisks disks) throws IOException {}
 
-  /** Records in the cluster with which members this node is about to use the array. */
+  /** Records in the cluster the members with which this node is about to start the array. */
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
@@ -105,35 +112,37 @@ public interface ClusterPort {
    */
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
-  /** Runs it while no other node changes the set of members, comes or goes. */
+  /** Runs the work while no other node changes the set of members, joins or leaves. */
   void exclusively(Work work) throws IOException;
 
   /**
-   * Looks whether the nodes can go on together if the array gets another size.
+   * Checks that the nodes can continue to share the array at another size.
    *
-   * @throws IOException if not, with what can be done
+   * @throws IOException if they cannot; the message says what to do
    */
   default void checkSize(long sectors) throws IOException {}
 
-  /** Whether requests of different nodes to the same place come one after the other. */
+  /** Returns whether overlapping requests of different nodes are serialized. */
   default boolean ordersRequests() {
     return true;
   }
 
-  /** What nodes have to know of an array's {@link RedoArea} before they have it in use. */
+  /**
+   * The state of an array's {@link RedoArea}, which nodes must know before they start the array.
+   */
   enum RedoUse {
     NONE,
-    /** The end of the array moves. */
+    /** The end of the array is being moved. */
     CHANGING,
     KEPT
   }
 
   /**
-   * From now on only nodes that know this can begin to use the array; none while the area is {@link
-   * RedoUse#CHANGING}.
+   * Declares the state of the redo area. From now on, only nodes that know this state can start the
+   * array, and none can while it is {@link RedoUse#CHANGING}.
    *
-   * @throws IOException if another node has the array in use, or if the area is to change and a
-   *     node is still to be taken over; the caller then says what it was before
+   * @throws IOException if another node is using the array, or if the area is to change while a
+   *     takeover is pending; the caller then declares the previous state again
    */
   default void redo(RedoUse use) throws IOException {}
 
@@ -159,176 +168,195 @@ public interface ClusterPort {
   }
 
   /**
-   * From now on only nodes can begin to use the array that know whether it has checksums.
+   * Declares whether the array has checksums. From now on, only nodes that know this setting can
+   * start the array.
    *
-   * @throws ArrayException if other nodes have it in use that go by something else
+   * @throws ArrayException if other nodes are using the array with a different setting
    */
   default void keepsChecksums(boolean value) throws IOException {}
 
-  /** Waits until this node is the only one that copies data; released by closing. */
+  /** Waits until this node is the only node that may copy data. Closing the permit releases it. */
   Permit beginResync() throws IOException, InterruptedException;
 
-  /** The same for a node that only compares members, as other nodes can see. */
+  /**
+   * Works like {@link #beginResync} for a node that only compares members. Other nodes can see the
+   * purpose.
+   */
   default Permit beginCheck() throws IOException, InterruptedException {
     return beginResync();
   }
 
-  /** The same for a node that only makes checksums. */
+  /** Works like {@link #beginResync} for a node that only computes checksums. */
   default Permit beginFill() throws IOException, InterruptedException {
     return beginCheck();
   }
 
   /**
-   * The same for something short that a client waits for: the node with the permit for a resync
-   * sees it {@link Permit#isWanted wanted}.
+   * Works like {@link #beginResync} for a short repair that a client is waiting for. The node that
+   * holds the resync permit sees that it is {@link Permit#isWanted wanted}.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
   /**
-   * In whose name a clustered array is taken into use, as recorded on its members; empty if nothing
-   * is recorded there.
+   * Returns the owner that is recorded on the members of a clustered array, or empty if no
+   * ownership is recorded there.
    */
   default Optional<Claimant> claimant() {
     return Optional.empty();
   }
 
   /**
-   * The incarnation in which the node of this slot has the array in use, as it says in its claims;
-   * empty if that is not known.
+   * Returns the incarnation in which the node of a slot uses the array, as stated in its ownership
+   * records, or empty if it is unknown.
    */
   default OptionalLong incarnation(int slot) {
     return OptionalLong.empty();
   }
 
   /**
-   * What this node's earlier incarnations may have written to the array when others did not expect
-   * it any more; asked while the array is being assembled.
+   * Returns what this node's earlier incarnations may have written to the array when other nodes no
+   * longer expected it. Called while the array is being assembled.
    */
   default Optional<LateEffects> late() {
     return Optional.empty();
   }
 
-  /** Whose claim on the members is kept up while the array is in use. */
+  /** The owner whose ownership record is maintained on the members while the array is in use. */
   interface Claimant {
-    /** The same as long as the array is in use. */
+    /** Returns the owner, which does not change while the array is in use. */
     ClaimOwner owner();
 
-    /** Of the owner's view of its cluster, now. */
+    /** Returns the current epoch of the owner's view of its cluster. */
     long epoch();
 
     /**
-     * When another node of the cluster last renewed its lease, as far as this one knows; empty if
-     * it is gone, or cannot renew it any more.
+     * Returns when another node of the cluster last renewed its lease, as far as this node knows.
+     * The result is empty if that node is gone or can no longer renew its lease.
      */
     default Optional<Renewal> renewal(long incarnation) throws IOException {
       return Optional.empty();
     }
 
     /**
-     * A node that is not in the same cluster has the array too: this node's part in it is over.
-     * Must not block.
+     * Called when a node outside this cluster is also using the array, so this node must stop using
+     * it. Must not block.
      */
     void overruled(String reason);
   }
 
   /**
-   * A node has renewed its lease.
+   * A node's most recent lease renewal.
    *
-   * @param holds whether the lease still does: it can write
+   * @param holds whether the lease is still valid, so that the node can write
    */
   record Renewal(long agoMillis, boolean holds) {}
 
-  /** This node's part of a change. Called by one thread. */
+  /** This node's part of a change to the set of members. It is called by a single thread. */
   interface SetChange {
-    /** Whether there is nothing left to do, as another node has done it. */
+    /**
+     * Returns whether nothing remains to be done, because another node has already made the change.
+     */
     boolean isDone();
 
-    /** What the superblocks will at least show when it is made. */
+    /** Returns the minimum event count that the superblocks will have after the change. */
     long events();
 
-    /** Numbers of the members that the change takes out because they failed. */
+    /** Returns the numbers of the failed members that the change excludes. */
     Set<Integer> failing();
 
     /**
-     * Numbers of those that failed on this node and may be well on others, if the port {@link
-     * ClusterPort#checksPaths checks} that. None is left when the change is made.
+     * Returns the numbers of the members that failed on this node but may work on other nodes, if
+     * the port {@link ClusterPort#checksPaths checks} for that. No suspect remains when the change
+     * is made.
      */
     Set<Integer> suspects();
 
     /**
-     * No other node reaches them better: they failed for all. Those that {@linkplain
-     * ArrayControl#isBack are back} are re-added afterwards.
+     * Confirms that members have failed for all nodes, because no other node has a better path to
+     * them. Those that {@linkplain ArrayControl#isBack have returned} are re-added afterwards.
      */
     void confirm(Set<Integer> numbers);
 
     /**
-     * Incoming disks, and members that begin to receive by it: before anything is held, every node
-     * is asked whether it reaches them. None if the change turns out not to be possible: it is done
-     * then.
+     * Returns the incoming disks and the members that start receiving writes with this change.
+     * Before any I/O is held, every node is asked whether it can reach them. If the change turns
+     * out to be impossible, the list is empty and the change is done.
      */
     List<Incoming> incoming();
 
-    /** Numbers of members that leave the array by it; a node may refuse. */
+    /**
+     * Returns the numbers of the members that leave the array with this change. A node may refuse.
+     */
     Set<Integer> leaving();
 
     /**
-     * What the bitmaps cover afterwards, if the array gets another size by it: every node makes
-     * ready for that, or refuses.
+     * Returns the new bitmap geometry if the change resizes the array. Every node either prepares
+     * for it or refuses.
      */
     Optional<BitmapGeometry> resized();
 
-    /** A node says no: nothing is changed, and the caller gets the reason. */
+    /**
+     * Called when a node refuses the change. Nothing is changed, and the caller receives the
+     * reason.
+     */
     void refused(int slot, String reason);
 
-    /** On a node this member has no room for the array's new size; else as {@link #refused}. */
+    /**
+     * Works like {@link #refused} when, on some node, a member is too small for the array's new
+     * size.
+     */
     void tooSmall(int slot, int number);
 
-    /** A node has not found an incoming disk; else as {@link #refused}. */
+    /** Works like {@link #refused} when a node has not found an incoming disk. */
     void unseen(int slot);
 
-    /** Stops this node's member I/O; returns when none is in flight. */
+    /** Stops this node's member I/O and waits until none is in flight. */
     void hold();
 
-    /** Other nodes have found these members failing too; called between hold and commit. */
+    /**
+     * Reports that other nodes have found these members failing as well. Called between hold and
+     * commit.
+     */
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * A write on another node has not reached every member since the change before, whether that
-     * node is failing one for it or the client got the error; called between hold and commit. So no
-     * member becomes in sync by this change: it could show what was there before the write.
+     * Reports that, since the previous change, a write on another node has not reached every
+     * member, whether that node is failing a member as a result or the client received the error.
+     * Called between hold and commit. No member may then become in sync with this change, because
+     * it could hold the data from before that write.
      */
     void missed();
 
     /**
-     * Makes the change durable on the members and takes it into use on this node. If the change is
-     * not possible the set that was is made durable once more, with higher events, and the reason
-     * is kept for its caller.
+     * Makes the change durable on the members and applies it on this node. If the change is
+     * impossible, the previous set is written again with a higher event count, and the reason is
+     * saved for the caller.
      *
-     * @throws IOException if the superblocks of the members cannot be made to agree
+     * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Committed commit() throws IOException;
 
     /**
-     * All nodes go by the change, and hold their I/O still: lets the superblocks say which members
-     * are out. Until then they show a node that starts without the other members that those members
-     * may have gone on.
+     * Records in the superblocks which members are excluded. Called after all nodes have adopted
+     * the change, while their I/O is still held. Until then, the superblocks warn a node that
+     * starts without the other members that those members may have newer data.
      *
-     * @return empty if that is done; else a member failed on the way, and what all nodes have to go
-     *     by before this is called again
-     * @throws IOException if the superblocks of the members cannot be made to agree
+     * @return empty on success; if a member failed meanwhile, the state that all nodes must adopt
+     *     before this method is called again
+     * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Optional<Committed> conclude() throws IOException;
 
-    /** Lets this node's I/O run again; called also if the change failed. */
+    /** Resumes this node's I/O. Called even if the change failed. */
     void resume();
   }
 
   /**
-   * An incoming disk, or a member that begins to receive: every node has to reach it before a
-   * change is made.
+   * An incoming disk, or a member that starts receiving writes. Every node must be able to reach it
+   * before the change is made.
    *
    * @param device its UUID
-   * @param disk under what name this node knows it
+   * @param disk its name on this node
    */
   record Incoming(int number, UUID device, String disk) {}
 
@@ -349,16 +377,16 @@ public interface ClusterPort {
   record AvailableDisks(
       Map<UUID, Long> events, Map<String, Superblock> inSync, boolean membersMissing) {}
 
-  /** Something that other nodes must not interfere with. */
+  /** An action with which other nodes must not interfere. */
   @FunctionalInterface
   interface Work {
     void run() throws IOException;
   }
 
   /**
-   * What the superblocks of all members in use show.
+   * The state that the superblocks of all active members record.
    *
-   * @param source number of a member that has it
+   * @param source the number of a member that has this state
    */
   record Committed(InSyncMembers inSync, int source) {
     /** Returns the event count of the superblocks. */
@@ -368,32 +396,32 @@ public interface ClusterPort {
   }
 
   /**
-   * Where data is copied.
+   * A resync window: the ranges in which data is being copied.
    *
-   * @param parts rising and apart from each other; one at least, none empty
+   * @param parts at least one range; the ranges are non-empty, ascending and not adjacent
    */
   record Window(List<SectorRange> parts) {
     public Window {
       parts = List.copyOf(parts);
-      checkArgument(!parts.isEmpty(), "a window of nothing");
+      checkArgument(!parts.isEmpty(), "a window must have at least one range");
       long end = -1;
       for (SectorRange part : parts) {
-        checkArgument(!part.isEmpty() && part.start() > end, "%s is no window", parts);
+        checkArgument(!part.isEmpty() && part.start() > end, "%s is not a valid window", parts);
         end = part.end();
       }
     }
 
-    /** All of a range. */
+    /** Returns a window that consists of one range. */
     public static Window of(SectorRange range) {
       return new Window(List.of(range));
     }
 
-    /** From the first sector that is copied to the last. */
+    /** Returns the range from the first copied sector to the last. */
     public SectorRange range() {
       return new SectorRange(parts.getFirst().start(), parts.getLast().end());
     }
 
-    /** Whether all of the range is in one of the parts. */
+    /** Returns whether one of the parts contains the whole range. */
     public boolean holds(SectorRange range) {
       return parts.stream().anyMatch(part -> part.contains(range));
     }
@@ -402,21 +430,23 @@ public interface ClusterPort {
   /** The right to copy data between members. */
   interface Permit extends AutoCloseable {
     /**
-     * Announces to all nodes which windows are copied from now on, replacing those announced
-     * before; returns when no other node writes in their parts. By one thread at a time.
+     * Announces to all nodes the windows that are copied from now on, replacing the previous
+     * announcement. Returns when no other node is writing in their parts. Must be called by one
+     * thread at a time.
      *
-     * @param windows at most two, not overlapping; of two the first is one that was announced
-     *     before
-     * @throws IOException if perhaps not all nodes know: nothing may be copied that was not
-     *     announced to them before
+     * @param windows at most two windows, which do not overlap; if there are two, the first must
+     *     have been announced before
+     * @throws IOException if some nodes may not have received the announcement; only previously
+     *     announced ranges may then be copied
      */
     void announce(List<Window> windows) throws IOException;
 
-    /** Sectors, about, that a window should span at most. */
+    /** Returns the approximate maximum number of sectors that a window should span. */
     long windowSectors();
 
     /**
-     * Whether a repair on any node waits for it: a resync closes it soon, and asks for it again.
+     * Returns whether a repair on any node is waiting for the permit. A resync then closes the
+     * permit soon and requests it again.
      */
     boolean isWanted();
 
@@ -424,7 +454,7 @@ public interface ClusterPort {
     void close();
   }
 
-  /** The port of a node that shares its array with nobody. */
+  /** Returns the port for an array that is not shared with other nodes. */
   static ClusterPort singleNode() {
     return new SingleNode();
   }

@@ -15,12 +15,12 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Looks whether a change of an array's members would be refused as things are, and why, by the
- * checks that the change itself makes first. Nothing is written, and other nodes that have the
- * array in use are not asked. Each method throws what the method of that name in {@link Members}
- * would.
+ * Checks whether a change to an array's members would currently be refused, and why, using the
+ * checks that the change itself performs first. Nothing is written, and other nodes that use the
+ * array are not consulted. Each method throws what the {@link Members} method of the same name
+ * would throw.
  *
- * <p>Threading: any thread; disks are read.
+ * <p>Threading: thread-safe; the methods read from disks.
  */
 public final class DryRun {
   private final Members disks;
@@ -42,13 +42,13 @@ public final class DryRun {
     this.access = access;
   }
 
-  /** How a disk would come into the array. */
+  /** How a disk would join the array. */
   public enum Entry {
-    /** As a new disk: it is overwritten. */
+    /** As a new disk, which is overwritten. */
     NEW,
-    /** As the member it was: what changed since is copied. */
+    /** As a former member, to which only the changed chunks are copied. */
     KNOWN_TO_BITMAP,
-    /** As the member it was: everything is copied. */
+    /** As a former member that needs a full rebuild. */
     FILLED_ANEW
   }
 

@@ -24,7 +24,7 @@ final class EventListeners implements Consumer<ArrayEvent> {
       try {
         listener.happened(event);
       } catch (RuntimeException e) {
-        LOG.log(Level.ERROR, "a listener of " + event, e);
+        LOG.log(Level.ERROR, "a listener failed on " + event, e);
       }
     }
   }

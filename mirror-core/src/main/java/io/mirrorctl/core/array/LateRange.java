@@ -3,11 +3,11 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * Sectors of a disk that a write may have reached after its node counted as dead, so that others
- * did not expect it any more.
+ * The sectors of a disk that a write may have reached after its node was declared dead, when other
+ * nodes no longer expected it.
  *
- * @param disk as the node knows it
- * @param sectors of the disk
+ * @param disk the name of the disk on that node
+ * @param sectors the sectors of the disk
  */
 public record LateRange(String disk, SectorRange sectors) {
   /** All sectors of all disks. */

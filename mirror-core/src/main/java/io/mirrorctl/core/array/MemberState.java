@@ -1,29 +1,33 @@
 package io.mirrorctl.core.array;
 
-/** What a member disk is to its array. */
+/** The state of a member disk within its array. */
 public sealed interface MemberState {
 
-  /** Belongs to the array, has no role, holds no data; waits to replace a member. */
+  /**
+   * A standby disk that belongs to the array but has no role and holds no data. It waits to replace
+   * a member.
+   */
   record Spare() implements MemberState {}
 
   /**
-   * Receives every write, is not read, and is being filled.
+   * A member that is being rebuilt. It receives every write but is not read.
    *
-   * @param recoveryOffset sectors below it hold the data; as last written to the superblock
-   * @param byBitmap only chunks with a set bit are copied (a re-add), else everything from the
-   *     offset
-   * @param replacement takes the role over from a member that stays in sync until then
+   * @param recoveryOffset the sector below which the member has valid data, as last written to the
+   *     superblock
+   * @param byBitmap true if only chunks with a set bit are copied (a re-add), false if everything
+   *     from the offset is copied
+   * @param replacement whether it will take over the role of a member that stays in sync until then
    */
   record Recovering(long recoveryOffset, boolean byBitmap, boolean replacement)
       implements MemberState {}
 
-  /** Holds all data: is read and written. */
+  /** A member that has a complete copy of the data and is both read and written. */
   record InSync() implements MemberState {}
 
   /**
-   * Out of use: neither read nor written until it is re-added.
+   * A member that is neither read nor written until it is re-added.
    *
-   * @param cause for people
+   * @param cause a human-readable reason
    */
   record Faulty(String cause) implements MemberState {
     /** The state of a member whose replacement has been rebuilt. */
@@ -38,12 +42,12 @@ public sealed interface MemberState {
     }
   }
 
-  /** Whether every write goes to a member in this state. */
+  /** Returns whether a member in this state receives every write. */
   default boolean receives() {
     return this instanceof InSync || this instanceof Recovering;
   }
 
-  /** The word for this state in reports. */
+  /** Returns the name of this state in reports. */
   default String word() {
     return switch (this) {
       case Spare _ -> "spare";

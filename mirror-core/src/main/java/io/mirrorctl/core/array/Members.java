@@ -50,12 +50,12 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Disk management of one array: add, fail, remove, re-add, replace, grow. Disks are named as in
- * {@link BlockDevice#name}. Each call returns when the change is durable; recovery goes on after
- * it.
+ * The disk management of one array: add, fail, remove, re-add, replace and grow. Disks are
+ * identified by {@link BlockDevice#name}. Each call returns when the change is durable; any rebuild
+ * continues in the background.
  *
- * <p>Threading: any thread; one call at a time goes on, others wait. Failure: {@link
- * ArrayException}; nothing was changed then.
+ * <p>Threading: thread-safe; calls execute one at a time. Failure: after an {@link ArrayException},
+ * nothing has been changed.
  */
 public final class Members {
   private static final System.Logger LOG = System.getLogger(Members.class.getName());
@@ -109,15 +109,15 @@ public final class Members {
     this.env = env;
   }
 
-  /** Looks whether a change would be refused, without making it. */
+  /** Returns an object that checks whether a change would be refused, without making it. */
   public DryRun dryRun() {
     return new DryRun(this, preparation, returns, access, members);
   }
 
   /**
-   * Stops using a member, at once: nobody waits for its disk any more. The last in-sync member is
-   * refused. The disk is not re-added automatically afterwards, even if it was already faulty or
-   * missing.
+   * Stops using a member immediately, so that no request waits for its disk any longer. Failing the
+   * last in-sync member is refused. The disk is not re-added automatically afterwards, even if it
+   * was already faulty or missing.
    */
   public void fail(String disk) throws IOException {
     access.checkWritable();
@@ -176,7 +176,7 @@ public final class Members {
     checkOthersAnswer(member);
     member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
-    watch.hurry(); // clients wait for the change, which asks the others again
+    watch.hurry(); // Clients wait for the change, which queries the other members again.
     try {
       member.failed(FailureCause.OPERATOR);
       members.change(failing);
@@ -190,7 +190,10 @@ public final class Members {
     }
   }
 
-  /** Else the array would wait for a disk that does not answer, without the one that does. */
+  /**
+   * Checks that another in-sync member responds. Otherwise the array would wait for an unresponsive
+   * disk after failing the disk that works.
+   */
   private void checkOthersAnswer(Member failing) throws IOException {
     List<Member> others =
         members.current().inSync().stream()
@@ -202,12 +205,15 @@ public final class Members {
             || !isAnyAnswering(others))) {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
-          "%s does not answer, and without %s no other disk has all data; if it is %s that is broken, mirrorctl fail %s %s"
+          "%s does not respond, and without %s no other disk has all data; if %s is the broken disk, run mirrorctl fail %s %s"
               .formatted(silent, failing.disk(), silent, access.name(), ShellWord.of(silent)));
     }
   }
 
-  /** Probes the disks, as only a request reveals that one hangs. */
+  /**
+   * Returns whether any of the disks responds. They are probed, because only a request reveals that
+   * a disk hangs.
+   */
   private boolean isAnyAnswering(List<Member> disks) throws InterruptedIOException {
     var answered = new AtomicBoolean();
     var over = new CountDownLatch(1);
@@ -247,7 +253,7 @@ public final class Members {
     }
   }
 
-  /** The change by which an operator has a member failed. */
+  /** The change that fails a member at an operator's request. */
   private record Failing(Member member) implements MemberChanges.Step {
     static final String CAUSE = "failed by the operator";
 
@@ -271,7 +277,7 @@ public final class Members {
     }
   }
 
-  /** Lets go of a faulty member or a spare, on every node; its device is closed. */
+  /** Removes a faulty member or a spare on every node, and closes its device. */
   public void remove(String disk) throws IOException {
     commands.run(() -> {
       access.checkWritable();
@@ -302,20 +308,19 @@ public final class Members {
   }
 
   /**
-   * Adds a disk: as a member where a role is vacant, else as a spare. A former member of the array
-   * is re-added. The device belongs to the array from then on; if this fails it is still the
-   * caller's.
+   * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the
+   * array is re-added. On success the array owns the device; on failure the caller still owns it.
    *
-   * @param force also if the disk holds other data, which is lost
+   * @param force whether to overwrite a disk that holds other data
    */
   public void add(BlockDevice device, boolean force) throws IOException {
     add(device, force, SearchTime.limited(env));
   }
 
   /**
-   * The same.
+   * Works like {@link #add(BlockDevice, boolean)}, with a custom retry policy.
    *
-   * @param patience asked when a node that has the array in use does not find the disk
+   * @param patience consulted when a node that uses the array cannot find the disk
    */
   public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
     BlockDevice disk = watch.guard(device);
@@ -332,8 +337,8 @@ public final class Members {
   }
 
   /**
-   * Takes a faulty member of this array back. Another disk that has come to its place is refused,
-   * and nothing is written to it.
+   * Re-adds a faulty member of this array. If a different disk is now at its location, that disk is
+   * refused and nothing is written to it.
    */
   public void reAdd(String disk) throws IOException {
     reAdd(disk, ReturnGuard.NONE);
@@ -349,17 +354,17 @@ public final class Members {
   }
 
   /**
-   * Takes a disk back that was a member before; the device belongs to the array from then on. Only
-   * what changed since is copied, if the bitmap still knows it, else everything.
+   * Re-adds a former member, whose device the array then owns. Only the changed chunks are copied
+   * if the bitmap still records them; otherwise everything is copied.
    */
   public void reAdd(BlockDevice device) throws IOException {
     reAdd(device, SearchTime.limited(env));
   }
 
   /**
-   * The same.
+   * Works like {@link #reAdd(BlockDevice)}, with a custom retry policy.
    *
-   * @param patience asked when a node that has the array in use does not find the disk
+   * @param patience consulted when a node that uses the array cannot find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
     reAdd(device, patience, ReturnGuard.NONE);
@@ -376,15 +381,18 @@ public final class Members {
         });
   }
 
-  /** Fills a new disk from the others while the old member stays in use, then takes it over. */
+  /**
+   * Rebuilds a new disk from the other members while the old member stays in use, and then replaces
+   * the old member with it.
+   */
   public void replace(String oldDisk, BlockDevice device, boolean force) throws IOException {
     replace(oldDisk, device, force, SearchTime.limited(env));
   }
 
   /**
-   * The same.
+   * Works like {@link #replace(String, BlockDevice, boolean)}, with a custom retry policy.
    *
-   * @param patience asked when a node that has the array in use does not find the disk
+   * @param patience consulted when a node that uses the array cannot find the disk
    */
   public void replace(String oldDisk, BlockDevice device, boolean force, SearchTime patience)
       throws IOException {
@@ -398,7 +406,7 @@ public final class Members {
             replacing(set.plus(new Leg(member, -1, new MemberState.Spare())), old, member));
   }
 
-  /** The set with a new member in it. */
+  /** Computes the set that results from adding a new member. */
   private interface Place {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }
@@ -410,7 +418,7 @@ public final class Members {
     preparation.check(device, force);
     var prepared = new AtomicReference<IncomingDisk>();
     cluster.exclusively(() -> {
-      checkUnknown(device); // another node may have taken it in meanwhile
+      checkUnknown(device); // Another node may have added the disk in the meantime.
       prepared.set(preparation.prepare(device, force));
     });
     IncomingDisk announced = prepared.get();
@@ -423,7 +431,9 @@ public final class Members {
             change(
                 device,
                 set -> {
-                  if (!fits.get()) { // first with nothing held, then nobody else can change it
+                  if (!fits
+                      .get()) { // This first runs before I/O is held; after that, no other node can
+                                // change the set.
                     var _ = preparation.fit(announced, set);
                     fits.set(true);
                   }
@@ -439,8 +449,8 @@ public final class Members {
   }
 
   /**
-   * Makes a change by which a disk comes in. If its sectors are larger than those of all members
-   * nobody writes or copies meanwhile, as what is under way is of smaller ones.
+   * Applies a change that adds a disk. If its sectors are larger than those of all members, writes
+   * and copies are blocked meanwhile, because the requests in flight use the smaller size.
    */
   private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();
@@ -472,7 +482,7 @@ public final class Members {
     }
   }
 
-  /** Makes a change, again and again while a node does not find the disk it is about. */
+  /** Applies a change, and retries while some node cannot find the disk. */
   private void asking(SearchTime patience, IoTask change) throws IOException {
     boolean made = false;
     while (!made) {
@@ -488,7 +498,10 @@ public final class Members {
     }
   }
 
-  /** As {@link #replace(String, BlockDevice, boolean)}, with a spare the array has already. */
+  /**
+   * Works like {@link #replace(String, BlockDevice, boolean)}, using an existing spare of the
+   * array.
+   */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
     commands.run(() -> {
       access.checkWritable();
@@ -541,7 +554,7 @@ public final class Members {
     }
   }
 
-  /** Sets how many members the array is to have; spares take new roles. */
+  /** Sets the number of members that the array should have. Spares fill the new roles. */
   public void growMembers(int count) throws IOException {
     commands.run(() -> {
       access.checkWritable();
@@ -578,18 +591,21 @@ public final class Members {
     return new MemberSet(moved, count, set.sizeSectors(), set.events());
   }
 
-  /** The largest size the members allow, in sectors; devices that have grown are measured again. */
+  /**
+   * Returns the largest size that the members allow, in sectors. Devices that have grown are
+   * measured again.
+   */
   public long largestSize() throws IOException {
     return resizing.largest();
   }
 
   /**
-   * Sets the array's size, on all nodes that have it in use.
+   * Sets the array's size on all nodes that use it.
    *
-   * @param sectors at most {@link #largestSize}
-   * @param force also if it gets smaller, which loses the data past the new end
-   * @param assumeClean what is new is the same on all members by the operator's word, so that it
-   *     need not be copied
+   * @param sectors the new size, at most {@link #largestSize}
+   * @param force whether to allow shrinking, which loses the data beyond the new end
+   * @param assumeClean whether the operator confirms that the added space is identical on all
+   *     members, so that it need not be copied
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
     commands.run(() -> resizing.resize(sectors, force, assumeClean));
@@ -599,7 +615,7 @@ public final class Members {
     return resizing;
   }
 
-  /** Refuses a disk that the array has, under whatever name. */
+  /** Refuses a disk that already belongs to the array under any name. */
   void checkUnknown(BlockDevice device) throws IOException {
     checkUnknown(device, members.current());
   }
@@ -623,7 +639,7 @@ public final class Members {
     }
   }
 
-  /** A member that can be taken back. */
+  /** Returns the named faulty member if it can be re-added. */
   Leg findFaulty(String disk) throws IOException {
     Leg leg = find(disk);
     if (!leg.isFaulty()) {
@@ -632,11 +648,13 @@ public final class Members {
     if (expected.waits().stream()
         .anyMatch(wait -> wait instanceof ArrayWait.OtherDisk other && other.disk().equals(disk))) {
       throw ArrayException.refused(
-          "%s is not the disk that it was; if disks were swapped, reconnect the correct one. If this is its replacement, run mirrorctl add %s %s"
+          ("%s is not the expected disk; if disks were swapped, reconnect the correct"
+                  + " one. If this is its replacement, run mirrorctl add %s %s")
               .formatted(disk, access.name(), ShellWord.of(disk)));
     }
     leg.member().device().takeBack();
-    leg.member().device().acknowledgeLoss(); // what was not flushed before it failed has its bits
+    // The bitmap covers the writes that were not flushed before the member failed.
+    leg.member().device().acknowledgeLoss();
     return leg;
   }
 

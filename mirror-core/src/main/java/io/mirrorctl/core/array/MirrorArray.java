@@ -90,8 +90,8 @@ import java.util.function.Supplier;
  * <p>This class creates the components of the packages below {@code internal}, connects them, and
  * delegates to them. The description of this package lists the layers.
  *
- * <p>Threading: any thread. Failure: errors of single members are dealt with inside; an exception
- * means that the request was not carried out, or, for writes, that nothing is known about it.
+ * <p>Threading: thread-safe. Failure: errors of individual members are handled internally. An
+ * exception means that the request was not executed or, for writes, that its outcome is unknown.
  */
 public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
@@ -152,7 +152,7 @@ public final class MirrorArray implements Closeable {
     this.watch = watch;
     this.env = env;
 
-    // The set of members, and the locks in front of it.
+    // The set of members, and the locks that guard it.
     this.gate = new IoGate(env.ticker());
     this.members = new MemberChanges(assembly.members(), gate, cluster, !options.readOnly(), env);
     this.suspended = new SuspendList(isShared, env.ticker());
@@ -427,9 +427,10 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Assembles an array from these disks and takes it into use.
+   * Assembles an array from the given disks and starts it.
    *
-   * @param devices open, with the access the options ask for; closed here if this fails
+   * @param devices the disks, opened with the access that the options require; they are closed if
+   *     this method fails
    */
   public static MirrorArray assemble(
       String name,
@@ -461,17 +462,17 @@ public final class MirrorArray implements Closeable {
     watchDiskServers();
   }
 
-  /** What the cluster asks of this array. */
+  /** Returns the interface through which the cluster controls this array. */
   public ArrayControl control() {
     return control;
   }
 
-  /** The name under which this node knows the array. */
+  /** Returns the name of the array on this node. */
   public String name() {
     return access.name();
   }
 
-  /** What assembly found worth saying and is still so, for example which disks are stale. */
+  /** Returns the notices from assembly that still apply, for example which disks are stale. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices = ImmutableList.<String>builder().addAll(use.notices());
     sectorSize.warning(name(), unit.bytes(), cluster.isShared()).ifPresent(notices::add);
@@ -509,12 +510,17 @@ public final class MirrorArray implements Closeable {
     return device(1);
   }
 
-  /** The end of the array that is taken for {@link BlockDevice#writeAtomically}. */
+  /**
+   * Returns the redo area at the end of the array, which is reserved for {@link
+   * BlockDevice#writeAtomically}.
+   */
   public ArrayRedo redo() {
     return new ArrayRedo(redo);
   }
 
-  /** Whether the array has checksums, and what they have found. */
+  /**
+   * Returns the interface that reports whether the array has checksums and what they have detected.
+   */
   public Checksums checksums() {
     return new Checksums(checksums);
   }
@@ -524,12 +530,15 @@ public final class MirrorArray implements Closeable {
     return checksums.damage();
   }
 
-  /** What the array's user keeps on its disks. */
+  /** Returns the note that the array's user stores on its disks. */
   public ArrayNote note() {
     return note;
   }
 
-  /** Adding, failing, removing, replacing and re-adding members; size. */
+  /**
+   * Returns the interface for adding, failing, removing, replacing and re-adding members, and for
+   * resizing the array.
+   */
   public Members members() {
     return disks;
   }
@@ -544,12 +553,12 @@ public final class MirrorArray implements Closeable {
     return writes.isOutOfSpace();
   }
 
-  /** What has to be copied between members. */
+  /** Returns the work of copying between members. */
   public SyncWork sync() {
     return sync;
   }
 
-  /** Comparing members. */
+  /** Returns the interface for comparing members. */
   public Scrubbing scrubbing() {
     return scrubbing;
   }
@@ -558,7 +567,7 @@ public final class MirrorArray implements Closeable {
     return access.isReadOnly();
   }
 
-  /** Notifies this listener of all that happens from now on. */
+  /** Registers a listener for all future events. */
   public void listen(ArrayEvent.Listener listener) {
     events.listen(listener);
   }
@@ -568,12 +577,15 @@ public final class MirrorArray implements Closeable {
     events.accept(event);
   }
 
-  /** How many requests clients have made since assembly. */
+  /** Returns the number of client requests since assembly. */
   public long clientRequests() {
     return data.requests();
   }
 
-  /** What requests wait for at this moment, or would; empty if nothing is in their way. */
+  /**
+   * Returns what requests are currently waiting for, or would have to wait for. The list is empty
+   * if nothing blocks them.
+   */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
     gate.held().ifPresent(waits::add);
@@ -587,7 +599,10 @@ public final class MirrorArray implements Closeable {
     return List.copyOf(waits);
   }
 
-  /** Where other nodes copy at this moment, by slot: this one does not write there. */
+  /**
+   * Returns, by slot, the ranges that other nodes are currently copying. This node does not write
+   * there.
+   */
   public Map<Integer, List<SectorRange>> windows() {
     return suspended.windows();
   }
@@ -601,7 +616,7 @@ public final class MirrorArray implements Closeable {
         .toList();
   }
 
-  /** The array as it is now. */
+  /** Returns the current status of the array. */
   public ArrayStatus status() {
     MemberSet set = members.current();
     Superblock any = set.legs().getFirst().member().superblock();
@@ -636,46 +651,52 @@ public final class MirrorArray implements Closeable {
         member.uuid());
   }
 
-  /** Pages of the bitmap written since the array was assembled, each to all members. */
+  /**
+   * Returns the number of bitmap pages written since assembly. Each page is written to all members.
+   */
   public long bitmapWrites() {
     return kind == BitmapKind.NONE ? 0 : bitmap.pagesWritten();
   }
 
   /**
-   * Clears the bits of chunks that are idle and equal on all members, instead of waiting for it.
+   * Clears the bits of chunks that are idle and identical on all members, without waiting for the
+   * next sweep.
    */
   public void clearIdleBits() throws IOException {
     bitmap.flushClean();
   }
 
   /**
-   * When the array is stopped it gets this bitmap, unless other nodes have it in use then: the next
-   * node that assembles it finds it so. An array with a bitmap can only lose it; one without gets
-   * any.
+   * Changes the bitmap when the array is stopped, unless other nodes are using the array then. The
+   * change takes effect at the next assembly. An existing bitmap can only be removed; an array
+   * without a bitmap can get any kind.
    *
-   * @throws ArrayException if it cannot have it, or not now
+   * @throws ArrayException if the array cannot have this bitmap, either at all or at the moment
    */
   public void changeBitmapAtStop(NextBitmap next) throws IOException {
     stop.changeBitmap(next);
   }
 
-  /** Looks whether the array could have this bitmap; throws if not. */
+  /** Checks whether the array can have this bitmap, and throws an exception if it cannot. */
   public void checkBitmap(NextBitmap next) throws IOException {
     stop.checkBitmap(next);
   }
 
   /**
-   * When the array is stopped its superblocks record logical blocks of this size, or with 0 none,
-   * unless other nodes have it in use then: the next node that assembles it goes by that.
+   * Records a logical block size in the superblocks when the array is stopped, unless other nodes
+   * are using it then. The change takes effect at the next assembly.
    *
-   * @param bytes a power of two from 512 to 4096, or 0
+   * @param bytes a power of two from 512 to 4096, or 0 to record no size
    * @throws ArrayException if a member has larger sectors
    */
   public void changeLogicalBlockSizeAtStop(int bytes) throws IOException {
     stop.changeLogicalBlockSize(bytes);
   }
 
-  /** Looks whether the array could have logical blocks of this size; throws if not. */
+  /**
+   * Checks whether the array can have this logical block size, and throws an exception if it
+   * cannot.
+   */
   public void checkLogicalBlockSize(int bytes) throws IOException {
     stop.checkLogicalBlockSize(bytes);
   }
@@ -707,11 +728,11 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Stops the array: writes in flight end, clean chunks lose their bits, the superblocks say clean
-   * if all members are equal. The copying of data must have stopped before. An interrupt is kept
-   * for later.
+   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the
+   * superblocks are marked clean if all members are identical. Any copying must already have
+   * stopped. The interrupt status is preserved.
    *
-   * <p>Waits for a disk that does not answer for some seconds only, also for the last one.
+   * <p>This method waits only a few seconds for an unresponsive disk, even if it is the last one.
    */
   @Override
   public void close() throws IOException {
@@ -735,17 +756,20 @@ public final class MirrorArray implements Closeable {
     new FinalFill(checksums.work(), scrubbing, cluster, env.ticker()).run();
   }
 
-  /** Whether it was closed with all that its clients had written on stable storage. */
+  /** Returns whether the array was closed with all client writes on stable storage. */
   public boolean hasKeptAll() {
     return use.hasKeptAll();
   }
 
-  /** Whether its storage has lost what clients had written, and no flush was good since. */
+  /** Returns whether the storage has lost client writes and no flush has succeeded since. */
   public boolean hasLost() {
     return writes.hasLost();
   }
 
-  /** To be called before {@link #close}, if the caller first ends what may hang on a disk. */
+  /**
+   * Announces that the array is about to be closed. Call this before {@link #close} if you first
+   * stop work that may hang on a disk.
+   */
   public void aboutToClose() {
     watch.closing();
   }

@@ -5,31 +5,34 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.Optional;
 
 /**
- * A range in which in-sync members differ, or do not match their checksums.
+ * A range in which the in-sync members differ or do not match their checksums.
  *
- * @param range sectors of the array; the rest holds for each of them
- * @param groups the members' disks; those in one group hold the same data
- * @param wrong the disks that do not match the checksums; none if there are no checksums
+ * @param range the sectors of the array; the other components apply to each of them
+ * @param groups the members' disks, grouped by identical contents
+ * @param wrong the disks that do not match the checksums; empty if there are no checksums
  */
 public record Mismatch(
     SectorRange range, ImmutableList<ImmutableList<String>> groups, ImmutableList<String> wrong) {
 
-  /** Where there are no checksums. */
+  /** Creates a mismatch in a range without checksums. */
   public Mismatch(SectorRange range, ImmutableList<ImmutableList<String>> groups) {
     this(range, groups, ImmutableList.of());
   }
 
-  /** Whether the members differ. */
+  /** Returns whether the members differ. */
   public boolean differs() {
     return groups.size() > 1;
   }
 
-  /** Whether there are checksums, and no disk matches them. */
+  /** Returns whether the range has checksums and no disk matches them. */
   public boolean isUnresolved() {
     return wrong.size() == groups.stream().mapToInt(ImmutableList::size).sum();
   }
 
-  /** This and the next one as one; empty unless that follows directly and says the same. */
+  /**
+   * Merges this mismatch with the next. Returns empty unless the next mismatch is adjacent and has
+   * the same findings.
+   */
   public Optional<Mismatch> joinedWith(Mismatch next) {
     return range.end() == next.range.start()
             && groups.equals(next.groups)

@@ -16,17 +16,18 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 
 /**
- * An array that a program wants to have made, as {@code mirrorctl create} makes them. Disks that
- * hold anything are refused, unless {@link #withForce} says that it may be lost.
+ * The specification of an array that a program wants to create, as {@code mirrorctl create} would.
+ * Disks that hold data are refused unless {@link #withForce} is set.
  *
- * @param name letters, digits and {@code _ . -}, 31 at most
- * @param disks its members: files or block devices that exist already
- * @param spares disks that take the place of members that fail
- * @param sizeBytes what to use of each disk, a multiple of 1024; 0 for as much as there is
- * @param nodes how many nodes can have the array in use at once, 1 to 256, if it is made by a node
- *     of a cluster; the array is for one host otherwise
- * @param assumeClean the disks are equal already, as new files are: nothing is copied at first
- * @param force also take disks that hold something, which is lost
+ * @param name at most 31 letters, digits and {@code _ . -}
+ * @param disks the members, which are existing files or block devices
+ * @param spares the disks that replace members that fail
+ * @param sizeBytes the size to use on each disk, a multiple of 1024; 0 for all available space
+ * @param nodes the number of nodes that can use the array concurrently, 1 to 256; applies if a
+ *     cluster node creates the array, which is otherwise for one host
+ * @param assumeClean whether the disks are already identical, as new files are, so that no initial
+ *     resync is needed
+ * @param force whether to overwrite disks that hold data
  * @param checksums which reads are verified; empty for an array without checksums
  */
 public record NewArray(
@@ -40,9 +41,9 @@ public record NewArray(
     Optional<Checksums.Verify> checksums) {
 
   /**
-   * Checks what can be checked without the disks.
+   * Validates everything that can be checked without accessing the disks.
    *
-   * @throws IllegalArgumentException saying what no array can have
+   * @throws IllegalArgumentException if a value is invalid; the message says which
    */
   public NewArray {
     SetName.objection(name)
@@ -58,12 +59,13 @@ public record NewArray(
         .forEach(disk -> checkArgument(names.add(disk), "disk %s is named twice", disk));
     checkArgument(
         sizeBytes >= 0 && sizeBytes % 1024 == 0,
-        "%s bytes of each disk: a multiple of 1024 is expected, or 0 for all",
+        "invalid size of %s bytes per disk: expected a multiple of 1024, or 0 for the"
+            + " whole disk",
         sizeBytes);
     checkArgument(nodes >= 1 && nodes <= 256, "%s nodes: 1 to 256 are expected", nodes);
   }
 
-  /** Without checksums. */
+  /** Creates a specification without checksums. */
   public NewArray(
       String name,
       List<String> disks,
@@ -75,13 +77,13 @@ public record NewArray(
     this(name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.empty());
   }
 
-  /** An array that uses these disks whole. */
+  /** Returns the specification of an array that uses all of the given disks' space. */
   public static NewArray of(String name, String... disks) {
     return new NewArray(
         name, List.of(disks), List.of(), 0, MemberLayout.DEFAULT_NODES, false, false);
   }
 
-  /** The same of the same disks by other names. */
+  /** Returns a copy in which the same disks have other names. */
   public NewArray withNames(UnaryOperator<String> names) {
     return new NewArray(
         name,
@@ -94,53 +96,55 @@ public record NewArray(
         checksums);
   }
 
-  /** The same with spares. */
+  /** Returns a copy with the given spares. */
   public NewArray withSpares(String... value) {
     return new NewArray(
         name, disks, List.of(value), sizeBytes, nodes, assumeClean, force, checksums);
   }
 
-  /** The same, with so much of each disk. */
+  /** Returns a copy that uses the given number of bytes on each disk. */
   public NewArray withSizeBytes(long value) {
     return new NewArray(name, disks, spares, value, nodes, assumeClean, force, checksums);
   }
 
-  /** The same for so many nodes at once. */
+  /** Returns a copy for the given number of concurrent nodes. */
   public NewArray withNodes(int value) {
     return new NewArray(name, disks, spares, sizeBytes, value, assumeClean, force, checksums);
   }
 
-  /** The same of disks that are equal already. */
+  /** Returns a copy that assumes that the disks are already identical. */
   public NewArray withAssumeClean() {
     return new NewArray(name, disks, spares, sizeBytes, nodes, true, force, checksums);
   }
 
-  /** The same, although the disks hold something, which is lost. */
+  /** Returns a copy that overwrites any data on the disks. */
   public NewArray withForce() {
     return new NewArray(name, disks, spares, sizeBytes, nodes, assumeClean, true, checksums);
   }
 
   /**
-   * The same with checksums, which take a thousandth of each disk. A disk that does not match them
-   * is mended from another one.
+   * Returns a copy with checksums, which occupy a thousandth of each disk. A disk that does not
+   * match them is repaired from another disk.
    *
-   * @param reads an array for several nodes takes only {@code CACHED}, and verifies no reads
+   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED},
+   *     and verifies no reads
    */
   public NewArray withChecksums(Checksums.Verify reads) {
     return new NewArray(
         name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.of(reads));
   }
 
-  /** Members, then spares. */
+  /** Returns the members, followed by the spares. */
   public List<String> allDisks() {
     return ImmutableList.<String>builder().addAll(disks).addAll(spares).build();
   }
 
   /**
-   * What is to be made of the disks.
+   * Returns the request that creates this array on open disks.
    *
-   * @param open {@link #allDisks}, in that order
-   * @param cluster whose nodes are to share the array; empty: it is for this host
+   * @param open the devices of {@link #allDisks}, in the same order
+   * @param cluster the cluster whose nodes will share the array; empty for an array of this host
+   *     only
    */
   public ArrayCreation.Request on(List<? extends BlockDevice> open, Optional<String> cluster) {
     var request =

@@ -13,29 +13,31 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * An array of two or more new files, sparse and full of zeroes, so that they need no resync: for
- * programs that show, measure or test an array rather than keep data in it.
+ * The specification of an array on two or more new files, which are sparse and zero-filled and
+ * therefore need no resync. It is intended for programs that demonstrate, benchmark or test an
+ * array rather than store data in it.
  *
- * @param files that do not exist yet, or are empty, in the order of their roles
- * @param fileBytes the size of each
- * @param arrayBytes the size of the array; 0 for as much as there is room for
- * @param chunkBytes of the bitmap, if there is one; 0 for the default
+ * @param files the files in role order; they must be empty or not exist yet
+ * @param fileBytes the size of each file
+ * @param arrayBytes the size of the array; 0 for all available space
+ * @param chunkBytes the chunk size of the bitmap, if there is one; 0 for the default
  */
 public record NewFiles(List<Path> files, long fileBytes, long arrayBytes, long chunkBytes) {
   public NewFiles {
     files = List.copyOf(files);
   }
 
-  /** An array that uses the files whole. */
+  /** Creates the specification of an array that uses all of the files' space. */
   public NewFiles(List<Path> files, long fileBytes, long chunkBytes) {
     this(files, fileBytes, 0, chunkBytes);
   }
 
   /**
-   * Makes the files, and an array of them.
+   * Creates the files and an array on them.
    *
-   * @param cluster whose nodes share the array; not looked at unless its bitmap is clustered
-   * @param slots how many of them can have it in use at once; likewise
+   * @param cluster the cluster whose nodes share the array; ignored unless the bitmap is clustered
+   * @param slots the number of nodes that can use the array concurrently; ignored unless the bitmap
+   *     is clustered
    */
   public void make(String name, BitmapKind bitmap, String cluster, int slots, Env env)
       throws IOException {

@@ -1,35 +1,39 @@
 package io.mirrorctl.core.array;
 
 /**
- * Which in-sync member a read goes to. Write-mostly members are read only when no other can be.
+ * The policy that chooses the in-sync member for a read. Write-mostly members are read only if no
+ * other member can be.
  *
- * <p>Every policy keeps invariant I10, that a read never returns something older than an earlier
- * read did: they differ in what they must know for it. A block is <em>settled</em> when the in-sync
- * members hold the same there: no chunk of it is needed, and no write of it is under way.
+ * <p>Every policy maintains invariant I10: a read never returns older data than an earlier read
+ * did. The policies differ in what they must know to guarantee that. A block is <em>settled</em>
+ * when it is identical on all in-sync members, which means that none of its chunks needs a resync
+ * and no write to it is in flight.
  *
- * <p>The policies make members equal from different sources. So data that clients have read may go
- * back if several nodes leave an array dirty, and one node or Linux then takes it by force; or if
- * Linux leaves it dirty, and several nodes share it then.
+ * <p>The policies resync from different source members. Data that clients have read may therefore
+ * revert if several nodes leave an array dirty and a single node or Linux then assembles it by
+ * force, or if Linux leaves it dirty and several nodes then share it.
  */
 public enum ReadPolicy {
   /**
-   * For an array that one node has for itself and so knows what is settled. Settled blocks are read
-   * as with {@link #CLUSTERED}; others from the first in-sync member by role, which is also the
-   * source of a resync, as it is for Linux. What was read while a write began is read again.
+   * The policy for an array that one node uses exclusively, so that the node knows which blocks are
+   * settled. Settled blocks are read as with {@link #CLUSTERED}. Other blocks are read from the
+   * first in-sync member by role, which is also the source of a resync, as in Linux. A read during
+   * which a write began is repeated.
    */
   LOCAL,
   /**
-   * As {@link #LOCAL}, but reads of settled blocks take turns among the members, which can be
-   * faster for one client that reads one place.
+   * Like {@link #LOCAL}, but reads of settled blocks rotate among the members, which can be faster
+   * for a single client that reads one region.
    */
   BALANCED,
   /**
-   * For an array that others write too: each unit of 1 MiB is read from one member, the same on
-   * every node and after every restart, spread over the members by rendezvous hashing of unit and
-   * device UUID (decision 5). Resync copies from exactly this member.
+   * The policy for an array that other nodes also write. Each 1 MiB unit is read from one member,
+   * which is the same on every node and after every restart. Units are distributed over the members
+   * by rendezvous hashing of the unit and the device UUID (decision 5). A resync copies from
+   * exactly this member.
    *
-   * <p>Reads wait for it, however slow it is: another member may hold what a third node is writing
-   * just then, and a later read would return older data.
+   * <p>Reads wait for that member, however slow it is. Another member may hold data that a third
+   * node is writing at that moment, and a later read would then return older data.
    */
   CLUSTERED
 }

@@ -3,7 +3,8 @@ package io.mirrorctl.core.array;
 import java.io.IOException;
 
 /**
- * A change of a shared array's members was not made, as the node of another slot cannot follow it.
+ * Thrown when a change to the members of a clustered array was not made because the node of another
+ * slot cannot apply it.
  */
 public final class RefusedElsewhere extends IOException {
   private static final long serialVersionUID = 1L;
@@ -13,15 +14,17 @@ public final class RefusedElsewhere extends IOException {
   private final boolean unseen;
 
   /**
-   * @param reason of the other node, for people
+   * Creates an exception for a refusal.
+   *
+   * @param reason the other node's human-readable reason
    */
   public RefusedElsewhere(int slot, String reason) {
     this(slot, reason, false);
   }
 
-  /** It has not found the disk. */
+  /** Creates an exception for a node that has not found the disk. */
   public RefusedElsewhere(int slot) {
-    this(slot, "it does not find the disk", true);
+    this(slot, "it cannot find the disk", true);
   }
 
   private RefusedElsewhere(int slot, String reason, boolean unseen) {
@@ -31,17 +34,17 @@ public final class RefusedElsewhere extends IOException {
     this.unseen = unseen;
   }
 
-  /** Whose node refused. */
+  /** Returns the slot of the node that refused. */
   public int slot() {
     return slot;
   }
 
-  /** What it said, for people. */
+  /** Returns the node's human-readable reason. */
   public String reason() {
     return reason;
   }
 
-  /** Whether it may find the disk if it is asked again. */
+  /** Returns whether the node has not found the disk, so that a retry may succeed. */
   boolean isUnseen() {
     return unseen;
   }

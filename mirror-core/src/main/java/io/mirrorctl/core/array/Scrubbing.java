@@ -34,11 +34,11 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * Compares all in-sync members in a range, with each other and with their checksums, and makes them
- * equal if asked. Blocks that are equal and have no checksum get one. The range is held meanwhile,
- * so what is seen is no write half done.
+ * Compares all in-sync members in a range with each other and with their checksums, and repairs
+ * them on request. Identical blocks without a checksum receive one. The range is locked meanwhile,
+ * so the comparison never sees a partial write.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class Scrubbing {
   private final LargestSector unit;
@@ -75,37 +75,40 @@ public final class Scrubbing {
     this.checksums = checksums;
   }
 
-  /** Whose data a repair takes. */
+  /** Selects the source of the data for a repair. */
   public sealed interface Correction {
-    /** Nobody's: only look. */
+    /** Only compares, and repairs nothing. */
     record Off() implements Correction {}
 
-    /** That of a member that matches its checksum; where there is none, only look. */
+    /**
+     * Repairs from a member that matches its checksum. Where there is no such member, only
+     * compares.
+     */
     record Mend() implements Correction {}
 
     /**
-     * As {@link Mend}, and elsewhere that of the member reads are served from, so no reader sees a
-     * change.
+     * Repairs like {@link Mend}, and elsewhere from the member that serves reads, so that no reader
+     * sees a change.
      */
     record FromReader() implements Correction {}
 
-    /** That of one member, by the operator's word, which beats checksums. */
+    /** Repairs from the member that the operator specifies, overriding the checksums. */
     record FromDisk(String disk) implements Correction {}
 
-    /** Whether all members are equal afterwards. */
+    /** Returns whether all members are identical afterwards. */
     default boolean isRepair() {
       return this instanceof FromReader || this instanceof FromDisk;
     }
   }
 
-  /** Array size in sectors. */
+  /** Returns the size of the array in sectors. */
   public long sizeSectors() {
     return members.current().sizeSectors();
   }
 
   /**
-   * The range to look at from here: at most one read unit, widened to whole sectors of the members;
-   * empty at the end of the array.
+   * Returns the next range to check from the given sector. It is at most one read unit, extended to
+   * whole member sectors, and is empty at the end of the array.
    */
   public SectorRange next(long from) {
     long size = sizeSectors();
@@ -121,7 +124,10 @@ public final class Scrubbing {
         range.start(), Math.ceilDiv(range.end(), unit.sectors()) * unit.sectors());
   }
 
-  /** What is to be looked at from here on: so many sectors, up to the end of a {@link #next}. */
+  /**
+   * Returns the upcoming range to check: the given number of sectors, extended to the end of a
+   * {@link #next} range.
+   */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
     if (from >= size) {
@@ -140,7 +146,7 @@ public final class Scrubbing {
         : 0;
   }
 
-  /** Refuses a correction that has no source. */
+  /** Rejects a correction whose source is not an in-sync member. */
   public void validate(Correction correction) throws ArrayException {
     if (correction instanceof Correction.FromDisk from
         && members.current().inSync().stream()
@@ -150,9 +156,9 @@ public final class Scrubbing {
   }
 
   /**
-   * Looks at one range.
+   * Checks one range.
    *
-   * @return the ranges that differed, with the members, before any correction
+   * @return the ranges that differed before any correction, with their members
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
     try (var _ = ranges.acquire(range)) {
@@ -164,10 +170,10 @@ public final class Scrubbing {
   }
 
   /**
-   * Makes the checksums that a range lacks. Blocks that differ or cannot be read get none, and are
-   * not tried again before the next check.
+   * Computes the missing checksums of a range. Blocks that differ or cannot be read get no
+   * checksum, and are not retried until the next check.
    *
-   * @return as {@link #check}
+   * @return the mismatches, as for {@link #check}
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
     try (var _ = ranges.acquire(range)) {
@@ -189,7 +195,8 @@ public final class Scrubbing {
 
   private List<Mismatch> checkParts(SectorRange range, Correction correction) throws IOException {
     List<Mismatch> mismatches = new ArrayList<>();
-    // a member with larger sectors may have come in, and the array end inside one
+    // A member with larger sectors may have been added, and the array may end within one of its
+    // sectors.
     for (SectorRange part : members.current().alike(BadBlockLog.of(whole(range)))) {
       if (!isOnOne(part)) {
         mismatches.addAll(checkHeld(part, correction));
@@ -198,7 +205,10 @@ public final class Scrubbing {
     return mismatches;
   }
 
-  /** Whether the others have it in their logs that they do not hold this: nothing can differ. */
+  /**
+   * Returns whether the bad-block logs leave fewer than two members with this range, so that
+   * nothing can differ.
+   */
   private boolean isOnOne(SectorRange part) {
     List<Leg> all = members.current().inSync();
     long holders =
@@ -250,9 +260,9 @@ public final class Scrubbing {
   }
 
   /**
-   * The sectors that differ, and those that are equal and wrong on all members.
+   * Returns the sectors that differ, and those that are identical but wrong on all members.
    *
-   * @param wrong by block, the members that do not match
+   * @param wrong the members that do not match their checksums, by block
    */
   private List<Mismatch> compare(MemberImages copies, SortedMap<Long, List<Leg>> wrong) {
     List<Mismatch> found = new ArrayList<>();

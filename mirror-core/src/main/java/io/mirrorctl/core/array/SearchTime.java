@@ -5,25 +5,28 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/** How long a disk is announced that not every node finds. */
+/** The policy for how long a disk is announced again while some node cannot find it. */
 @FunctionalInterface
 public interface SearchTime {
-  /** Long enough for a script that hears of the announcement, or for an operator who is ready. */
+  /**
+   * The default timeout, which is long enough for a script that reacts to the announcement or for
+   * an operator who is standing by.
+   */
   Duration LIMIT = Duration.ofSeconds(30);
 
-  /** Between two questions. */
+  /** The delay between two attempts. */
   Duration REST = Duration.ofMillis(500);
 
   /**
-   * Returns when the nodes are to be asked again.
+   * Waits until the nodes should be asked again.
    *
-   * @param unseen the node of its slot has not found the disk
-   * @throws IOException if it has taken too long, or the client that asked is gone: nothing is
-   *     changed then
+   * @param unseen the refusal of the node that has not found the disk
+   * @throws IOException if the timeout has expired or the requesting client has disconnected;
+   *     nothing is changed in that case
    */
   void await(RefusedElsewhere unseen) throws IOException;
 
-  /** Asks for {@link #LIMIT}. */
+  /** Returns a policy that retries for {@link #LIMIT}. */
   static SearchTime limited(Env env) {
     long end = env.millis() + LIMIT.toMillis();
     return unseen -> {

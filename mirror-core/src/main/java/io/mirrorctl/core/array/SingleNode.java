@@ -4,7 +4,9 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Set;
 
-/** The cluster of one: nobody to ask, nobody to wait for. */
+/**
+ * The {@link ClusterPort} of a standalone node, which has no other nodes to consult or wait for.
+ */
 final class SingleNode implements ClusterPort {
 
   @Override
@@ -48,7 +50,7 @@ final class SingleNode implements ClusterPort {
 
   @Override
   public Permit beginRepair() {
-    return beginResync(); // the range lock keeps them apart
+    return beginResync(); // The range lock keeps a repair and a resync apart.
   }
 
   @Override

@@ -16,22 +16,22 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What has to be copied between the members of an array, and the copying of one range at a time.
- * When and how fast is the resync package's business.
+ * The pending resync and rebuild work of an array, which is copied one range at a time. The resync
+ * package decides when and how fast to copy.
  *
- * <p>One pass serves all: a chunk in which in-sync members may differ is copied to every member
- * that receives writes; members being recovered get everything above their recovery_offset, or,
- * after a re-add by bitmap, only such chunks.
+ * <p>A single pass handles all of the work. A chunk in which in-sync members may differ is copied
+ * to every member that receives writes. Members that are being rebuilt receive everything above
+ * their recovery_offset or, after a bitmap-based re-add, only those chunks.
  *
- * <p>Threading: one thread at a time makes passes; {@link #isIdle} is for any.
+ * <p>Threading: one thread at a time runs passes. Any thread may call {@link #isIdle}.
  */
 public final class SyncWork {
 
-  /** What a pass is for. */
+  /** The purpose of a pass. */
   public enum Action {
-    /** In-sync members are made equal. */
+    /** The pass makes the in-sync members identical. */
     RESYNC,
-    /** Members are filled. */
+    /** The pass rebuilds members. */
     RECOVERY
   }
 
@@ -66,27 +66,29 @@ public final class SyncWork {
     this.cluster = cluster;
   }
 
-  /** Called whenever there may be new work. */
+  /** Registers a callback that runs whenever there may be new work. */
   public void onWork(Runnable wake) {
     syncGate.onWork(wake);
   }
 
-  /** Whether all members are equal and none is being filled. */
+  /** Returns whether all members are identical and none is being rebuilt. */
   public boolean isIdle() {
     MemberSet set = members.current();
     return set.recovering().isEmpty() && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
-  /** Whether a spare may be about to take the place of a lost member, which is work then. */
+  /** Returns whether a spare may be about to replace a lost member, which would create work. */
   public boolean awaitsSpare() {
     return members.vacant().areBeingFilled();
   }
 
   /**
-   * Begins a pass over the array as it is now; empty if there is nothing to do, or not now. Its
-   * user calls {@code SyncPass.finish} or {@code SyncPass.abort} at the end.
+   * Starts a pass over the array in its current state. Returns empty if there is nothing to do, or
+   * if a pass cannot start now. The caller must end the pass with {@code SyncPass.finish} or {@code
+   * SyncPass.abort}.
    *
-   * @throws IOException if the loss of a member cannot be recorded: until then nothing is copied
+   * @throws IOException if the loss of a member cannot be recorded; nothing is copied until it has
+   *     been recorded
    */
   public Optional<SyncPass> begin() throws IOException {
     members.awaitSettled();
@@ -94,7 +96,8 @@ public final class SyncWork {
     long deaths = cluster.deaths();
     MemberSet set = members.current();
     List<Leg> recovering = set.recovering();
-    boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet
+    // The bitmaps of dead nodes have not been adopted yet.
+    boolean tooEarly = deaths < 0 && !recovering.isEmpty();
     if ((recovering.isEmpty() && isIdle()) || tooEarly || !syncGate.take()) {
       return Optional.empty();
     }
@@ -116,15 +119,16 @@ public final class SyncWork {
   }
 
   /**
-   * A node that fills a member copies what any node may have written without that member or left
-   * half written: all bits of all slots.
+   * Collects the bits of all slots. A node that rebuilds a member must copy everything that any
+   * node may have written without that member, or left partly written.
    */
   private void gather() throws IOException {
     if (!cluster.isShared()) {
       storage.writeVacantSlots(bitmap.header());
     } else {
       for (int slot = 0; slot < bitmap.header().slots(); slot++) {
-        if (slot != cluster.slot()) { // also of nodes that are joining or leaving
+        if (slot
+            != cluster.slot()) { // This includes the slots of nodes that are joining or leaving.
           storage.load(slot, bitmap, true);
         }
       }
@@ -134,7 +138,7 @@ public final class SyncWork {
     bitmap.rewriteAll();
   }
 
-  /** Whether a change waits for the pass to end, which is not current any more. */
+  /** Returns whether a change is waiting for the pass to end, which makes the pass outdated. */
   public boolean isHeld() {
     return syncGate.isHeld();
   }

@@ -2,11 +2,14 @@ package io.mirrorctl.core.array;
 
 import java.io.IOException;
 
-/** Why a disk cannot come back yet: what was sent to it before may still change it. */
+/**
+ * Thrown when a disk cannot be re-added yet because writes that were sent to it earlier may still
+ * modify it.
+ */
 public final class WritesOutException extends IOException {
   private static final long serialVersionUID = 1L;
 
   public WritesOutException(String disk) {
-    super(disk + ": old writes have not returned");
+    super(disk + ": earlier writes to the disk have not returned");
   }
 }

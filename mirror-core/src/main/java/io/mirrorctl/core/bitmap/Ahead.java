@@ -3,24 +3,26 @@ package io.mirrorctl.core.bitmap;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Sets the bits of chunks that will probably be written next, so that a sequential writer does not
- * wait at each new chunk.
+ * A predictor that sets the bits of chunks that will probably be written next, so that a sequential
+ * writer does not wait at each new chunk.
  *
- * <p>A sequence is a run of chunks that were written since the last pass of the sweep, and goes on
- * in the chunk after them. As many bits are set ahead as the run has chunks, and at most those of
- * 64 MiB: so after a crash no more is copied in vain than was written shortly before.
+ * <p>A sequence is a run of chunks that were written since the last sweep pass, and is expected to
+ * continue in the following chunk. The predictor sets as many bits ahead as the run has chunks,
+ * covering at most 64 MiB. After a crash, the resync therefore copies no more unnecessary data than
+ * was written shortly before.
  *
- * <p>The counter of such a chunk is 1 until it is written, which no chunk's is that was written
- * since the last pass. So it makes no run longer, its first write shows how far the sequence has
- * come, and the next pass may clear its bit if it was not reached.
+ * <p>A predicted chunk's counter is 1 until the chunk is written, whereas a chunk written since the
+ * last pass never has a counter of 1. A predicted chunk therefore does not lengthen a run, its
+ * first write shows how far the sequence has advanced, and the next pass may clear its bit if the
+ * sequence did not reach it.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class Ahead {
-  /** What a resync copies in some tenths of a second. */
+  /** The maximum range to mark ahead, which a resync copies in a few tenths of a second. */
   private static final long MOST_BYTES = 64 << 20;
 
-  /** Also of small chunks. */
+  /** The maximum number of chunks to mark ahead, however small the chunks are. */
   private static final int MOST_CHUNKS = 256;
 
   private final ReentrantLock lock;
@@ -36,7 +38,8 @@ final class Ahead {
   }
 
   /**
-   * Whether a write that ends in this chunk, and is not counted yet, may bring a sequence forward.
+   * Returns whether a write that ends in the given chunk, and has not been counted yet, may advance
+   * a sequence.
    */
   boolean isLedBy(long last) {
     return most > 0 && !isRecent(last);
@@ -46,7 +49,10 @@ final class Ahead {
     return CounterPage.isRecent(counters.word(chunk));
   }
 
-  /** After a write of these chunks has led: has bits set if some are due, and waits for nothing. */
+  /**
+   * Sets further bits, if any are due, after a write of the given chunks has advanced a sequence.
+   * Does not block.
+   */
   void goOn(long first, long last) {
     if (isDue(last, run(first)) && lock.tryLock()) {
       boolean go;
@@ -63,8 +69,8 @@ final class Ahead {
   }
 
   /**
-   * The same for a caller that waits for a page anyway: these bits go out with that page. Lock
-   * held.
+   * Sets further bits for a caller that is about to wait for a page anyway, so that they are
+   * written in the same batch. The caller must hold the lock.
    */
   void setBits(long first, long last) {
     int run = run(first);
@@ -79,7 +85,10 @@ final class Ahead {
     }
   }
 
-  /** The chunks before this one that were written lately, as far as they matter. */
+  /**
+   * Returns the number of recently written chunks immediately before the given chunk, up to the
+   * limit.
+   */
   private int run(long first) {
     int run = 0;
     while (run < most && run < first && isRecent(first - 1 - run)) {
@@ -88,7 +97,7 @@ final class Ahead {
     return run;
   }
 
-  /** Whether the bits that are set ahead are half used up. */
+  /** Returns whether half of the bits that were set ahead have been used up. */
   private boolean isDue(long last, int run) {
     for (long chunk = last + 1; chunk <= last + (run + 1) / 2; chunk++) {
       if (counters.isZero(chunk)) {

@@ -4,11 +4,11 @@ import java.util.OptionalLong;
 import java.util.concurrent.atomic.AtomicReferenceArray;
 
 /**
- * A counter for each chunk of the array, in pages that exist only while one of their counters is
- * not zero.
+ * A counter for each chunk of the array. The counters are stored in pages, and a page exists only
+ * while one of its counters is nonzero.
  *
- * <p>Threading: reading and the changes of {@link CounterPage} from any thread; adding and removing
- * pages under the bitmap's lock.
+ * <p>Threading: any thread may read counters and make the updates that {@link CounterPage} allows.
+ * Pages are added and removed under the bitmap's lock.
  */
 final class ChunkCounters {
   private volatile AtomicReferenceArray<CounterPage> pages;
@@ -29,18 +29,22 @@ final class ChunkCounters {
     return pages.length();
   }
 
-  /** Null also for a page that the array has got too small for. */
+  /**
+   * Returns a page, or null if it does not exist or is beyond the end of an array that has shrunk.
+   */
   CounterPage page(int number) {
     AtomicReferenceArray<CounterPage> now = pages;
     return number < now.length() ? now.get(number) : null;
   }
 
-  /** The page of this chunk; null if all its counters are zero. */
+  /** Returns the page of a chunk, or null if all counters of that page are zero. */
   CounterPage pageOf(long chunk) {
     return page((int) (chunk / CounterPage.CHUNKS));
   }
 
-  /** The page of this chunk, made if it is missing. Bitmap's lock held. */
+  /**
+   * Returns the page of a chunk, creating it if necessary. The caller must hold the bitmap's lock.
+   */
   CounterPage ensurePageOf(long chunk) {
     int number = (int) (chunk / CounterPage.CHUNKS);
     CounterPage page = pages.get(number);
@@ -51,7 +55,7 @@ final class ChunkCounters {
     return page;
   }
 
-  /** Forgets a page whose counters are all zero. Bitmap's lock held. */
+  /** Removes a page whose counters are all zero. The caller must hold the bitmap's lock. */
   void removePage(int number) {
     pages.set(number, null);
   }
@@ -61,18 +65,18 @@ final class ChunkCounters {
     return page == null ? 0 : page.word(indexOf(chunk));
   }
 
-  /** Whether nothing is known of the chunk: its bit is clear. */
+  /** Returns whether the chunk's counter is zero, which means that its bit is clear. */
   boolean isZero(long chunk) {
     return word(chunk) == 0;
   }
 
-  /** Counts one more writer, unless the counter is zero or full. */
+  /** Counts one more writer, unless the counter is zero or saturated. */
   boolean begin(long chunk) {
     CounterPage page = pageOf(chunk);
     return page != null && page.begin(indexOf(chunk));
   }
 
-  /** The first chunk from this one on that has to be copied. */
+  /** Returns the first chunk at or after the given chunk that needs to be copied. */
   OptionalLong nextNeeded(long from, long chunks) {
     for (long chunk = from; chunk < chunks; ) {
       CounterPage page = pageOf(chunk);
@@ -87,7 +91,7 @@ final class ChunkCounters {
     return OptionalLong.empty();
   }
 
-  /** How many chunks have to be copied or are being copied. */
+  /** Returns the number of chunks that need to be copied or are being copied. */
   long needed() {
     long needed = 0;
     for (int number = 0; number < pages.length(); number++) {
@@ -99,7 +103,7 @@ final class ChunkCounters {
     return needed;
   }
 
-  /** Whether a write is in flight in this chunk or a later one. */
+  /** Returns whether a write is in flight in the given chunk or any later chunk. */
   boolean isWritingFrom(long chunk) {
     for (int number = (int) (chunk / CounterPage.CHUNKS); number < pages(); number++) {
       CounterPage page = page(number);
@@ -113,7 +117,10 @@ final class ChunkCounters {
     return false;
   }
 
-  /** Makes room for more chunks, or forgets the last ones. Bitmap's lock held. */
+  /**
+   * Makes room for more chunks, or drops the counters beyond the new end. The caller must hold the
+   * bitmap's lock.
+   */
   void resize(long chunks) {
     var old = pages;
     var resized = new AtomicReferenceArray<CounterPage>(pagesFor(chunks));

@@ -5,17 +5,18 @@ import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 
 /**
- * The counters of {@value #CHUNKS} chunks, 16 bits each, with md's meaning: two flags and a count.
+ * The counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16 bits and consists of
+ * two flags and a count.
  *
- * <p>The count is 0 for a chunk whose bit is clear, 1 or 2 for a chunk without a writer that waits
- * for the sweep, and 2 more than the number of its writers otherwise. It is 1 if the chunk was not
- * written since the sweep's last pass, or not at all, as its bit was set {@linkplain Ahead ahead}.
- * A flag stands only on a count of at least 2, so whatever happens to a chunk takes it out of the
- * sweep's reach for two passes.
+ * <p>The count is 0 if the chunk's bit is clear, and 1 or 2 if the chunk has no writer and is
+ * waiting for the sweep. Otherwise it is the number of writers plus 2. A count of 1 means that the
+ * chunk has not been written since the sweep's last pass, or not at all because its bit was set
+ * {@linkplain Ahead ahead}. A flag is set only with a count of at least 2, so after any activity on
+ * a chunk, the sweep needs two passes to clear its bit.
  *
- * <p>Threading: a counter leaves zero only under the bitmap's lock, and comes back to zero only
- * there; all between is compare-and-set from any thread. A page that was dropped because all its
- * counters were zero therefore never counts again.
+ * <p>Threading: a counter changes from or to zero only under the bitmap's lock. Any thread may make
+ * the other changes, with compare-and-set. A page that was dropped because all its counters were
+ * zero is therefore never used again.
  */
 final class CounterPage {
   static final int CHUNKS = 2048;
@@ -26,7 +27,7 @@ final class CounterPage {
   /** The chunk is being copied. */
   static final int RESYNC = 0x4000;
 
-  /** The bits of the count; a count of this size takes no further writer. */
+  /** The mask of the count. A count of this value is saturated and accepts no more writers. */
   static final int COUNT = 0x3fff;
 
   private static final int SYNC = NEEDED | RESYNC;
@@ -34,7 +35,7 @@ final class CounterPage {
 
   private final short[] words = new short[CHUNKS];
 
-  /** Some counter may be at 1 or 2 without a flag: the sweep has to look. */
+  /** Whether any counter may be 1 or 2 without a flag, so that the sweep must scan this page. */
   private volatile boolean pending;
 
   int word(int index) {
@@ -45,20 +46,23 @@ final class CounterPage {
     return WORD.compareAndSet(words, index, (short) from, (short) to);
   }
 
-  /** Takes a counter out of zero for its first writer. Bitmap's lock held. */
+  /**
+   * Counts the first writer of a chunk whose counter is zero. The caller must hold the bitmap's
+   * lock.
+   */
   void beginFirst(int index) {
     boolean wasZero = change(index, 0, 3);
-    Invariant.check(wasZero, "counter %d of a page left zero without the lock", index);
+    Invariant.check(wasZero, "counter %d of a page changed from zero without the lock", index);
   }
 
-  /** Takes a counter out of zero for future writers. Bitmap's lock held. */
+  /** Sets a zero counter to 1 for a predicted write. The caller must hold the bitmap's lock. */
   void setAhead(int index) {
     boolean wasZero = change(index, 0, 1);
-    Invariant.check(wasZero, "counter %d of a page left zero without the lock", index);
+    Invariant.check(wasZero, "counter %d of a page changed from zero without the lock", index);
     wakeSweep();
   }
 
-  /** Counts one more writer, unless the counter is zero or full. */
+  /** Counts one more writer, unless the counter is zero or saturated. */
   boolean begin(int index) {
     while (true) {
       int word = word(index);
@@ -72,7 +76,7 @@ final class CounterPage {
     }
   }
 
-  /** Counts a writer out; true if it made room in a full counter. */
+  /** Counts one writer fewer, and returns whether the counter was saturated before. */
   boolean end(int index, boolean needed) {
     while (true) {
       int word = word(index);
@@ -88,7 +92,7 @@ final class CounterPage {
     }
   }
 
-  /** Sets NEEDED, out of zero too. Bitmap's lock held. */
+  /** Sets NEEDED, even on a zero counter. The caller must hold the bitmap's lock. */
   void need(int index) {
     while (true) {
       int word = word(index);
@@ -99,7 +103,7 @@ final class CounterPage {
     }
   }
 
-  /** NEEDED becomes RESYNC; true if one of the two was set. */
+  /** Replaces NEEDED with RESYNC, and returns whether either flag was set. */
   boolean startSync(int index) {
     while (true) {
       int word = word(index);
@@ -112,7 +116,7 @@ final class CounterPage {
     }
   }
 
-  /** RESYNC goes, and becomes NEEDED unless the chunk was copied. */
+  /** Clears RESYNC, and sets NEEDED instead unless the chunk was copied. */
   void endSync(int index, boolean copied) {
     while (true) {
       int word = word(index);
@@ -129,17 +133,20 @@ final class CounterPage {
     }
   }
 
-  /** Idle one pass longer: 2 becomes 1. */
+  /** Ages an idle chunk by one pass, from a count of 2 to 1. */
   boolean age(int index) {
     return change(index, 2, 1);
   }
 
-  /** Idle long enough: 1 becomes 0. Bitmap's lock held. */
+  /**
+   * Clears a chunk that has been idle long enough, from a count of 1 to 0. The caller must hold the
+   * bitmap's lock.
+   */
   boolean clear(int index) {
     return change(index, 1, 0);
   }
 
-  /** Makes a counter zero whatever it counted. Bitmap's lock held. */
+  /** Resets a counter to zero regardless of its value. The caller must hold the bitmap's lock. */
   void drop(int index) {
     WORD.setVolatile(words, index, (short) 0);
   }
@@ -154,12 +161,15 @@ final class CounterPage {
     }
   }
 
-  /** To be called before the counters are looked at, so that a later change is not missed. */
+  /**
+   * Clears the pending flag. Must be called before the counters are scanned, so that a later change
+   * is not missed.
+   */
   void beginSweep() {
     pending = false;
   }
 
-  /** Whether the chunk was written, or was to be copied, since the last pass. */
+  /** Returns whether the chunk was written, or marked for copying, since the last pass. */
   static boolean isRecent(int word) {
     return (word & COUNT) > 1;
   }
@@ -168,7 +178,7 @@ final class CounterPage {
     return (word & SYNC) != 0;
   }
 
-  /** Whether a write of the chunk is under way. */
+  /** Returns whether a write to the chunk is in flight. */
   static boolean isWriting(int word) {
     return (word & COUNT) > 2;
   }

@@ -17,35 +17,47 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.UnaryOperator;
 
 /**
- * The slot as the members hold it: its header and bits, and when they are durable.
+ * The on-disk state of a bitmap slot: its header and bits, and which of them are durable on the
+ * members.
  *
- * <p>Threading: with the lock held, except where a method says otherwise.
+ * <p>Threading: the caller must hold the bitmap's lock, unless a method says otherwise.
  */
 final class DurableSlot implements GroupCommit.Source {
   private final GroupCommit commit;
   private final SlotBits bits;
 
-  /** Pages whose image lost bits since it last went out. */
+  /** The pages in which bits were cleared since the page was last written. */
   private final BitSet cleared = new BitSet();
 
-  /** How often a member was given a copy, and how often it had been when a page was encoded. */
+  /**
+   * The number of times that the slot was copied to a new member. The next field holds its value at
+   * the time each page was encoded.
+   */
   private int copies;
 
   private final Map<Integer, Integer> encodedAfter = new HashMap<>();
 
-  /** What the members' newest trace is, or will be when a page has landed. */
+  /**
+   * The newest trace on the members, or the trace that they will have once a page write completes.
+   */
   private Trace trace = Trace.NONE;
 
   /** The newest trace that all members have. */
   private Trace durableTrace = Trace.NONE;
 
-  /** The same if this slot has written it; none before. From any thread. */
+  /**
+   * The newest trace that all members have, if this slot has written it; otherwise none. Readable
+   * from any thread.
+   */
   private volatile Trace ownTrace = Trace.NONE;
 
-  /** The least number of the next trace; 0 in a bitmap that leaves none. */
+  /** The minimum number of the next trace; 0 if the bitmap writes no traces. */
   private long leastNumber;
 
-  /** Nothing was written for a while: a snapshot of any age may have the newest trace. */
+  /**
+   * Whether nothing has been written for a while, so that a snapshot of any age may have the newest
+   * trace.
+   */
   private volatile boolean resting;
 
   private volatile BitmapHeader header;
@@ -62,7 +74,7 @@ final class DurableSlot implements GroupCommit.Source {
     this.commit = new GroupCommit(lock, bits.pages(), storage, env, this);
   }
 
-  /** The newest header, durable or not. From any thread. */
+  /** Returns the newest header, whether or not it is durable. Any thread may call this method. */
   BitmapHeader header() {
     return header;
   }
@@ -72,9 +84,10 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Leaves traces from now on, the first after the one that was found on the members.
+   * Starts writing traces, continuing from the trace that was found on the members.
    *
-   * @param atLeast the number of the next one, unless that found is higher
+   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
+   *     number
    */
   void follow(Trace found, long atLeast) {
     trace = found;
@@ -83,27 +96,36 @@ final class DurableSlot implements GroupCommit.Source {
     resting = isTraced();
   }
 
-  /** Whether its last page has a trace. */
+  /** Returns whether the slot's last page holds a trace. */
   boolean isTraced() {
     return leastNumber > 0 && Trace.hasRoom(bits.chunks());
   }
 
-  /** What every member has at least, if this slot has left a trace. From any thread. */
+  /**
+   * Returns the trace that every member has at least, if this slot has written a trace. Any thread
+   * may call this method.
+   */
   Trace ownTrace() {
     return ownTrace;
   }
 
-  /** The newest trace, durable or not. */
+  /** Returns the newest trace, whether or not it is durable. */
   Trace trace() {
     return trace;
   }
 
-  /** Nothing has been written since the last trace: the next write is to leave one first. */
+  /**
+   * Records that nothing has been written since the last trace, so that the next write must write a
+   * trace first.
+   */
   void rest() {
     resting = isTraced();
   }
 
-  /** Whether data may be written only after {@link #awaken}. From any thread. */
+  /**
+   * Returns whether data may be written only after {@link #awaken} has been called. Any thread may
+   * call this method.
+   */
   boolean isResting() {
     return resting;
   }
@@ -116,8 +138,8 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Gives all members two new traces, one after the other: a crash costs a member one at most, so a
-   * member that has neither is an older state. Returns when they are durable.
+   * Writes two consecutive new traces to all members, and returns when they are durable. A crash
+   * can cost a member at most one trace, so a member that has neither is in an older state.
    */
   void leaveTrace() throws IOException {
     if (isTraced()) {
@@ -126,12 +148,15 @@ final class DurableSlot implements GroupCommit.Source {
     }
   }
 
-  /** Gives all members a new trace; returns when it is durable. */
+  /** Writes a new trace to all members, and returns when it is durable. */
   void advance() throws IOException {
     commit.write(tracePage());
   }
 
-  /** From its next write on the trace says that the members' present one had what is cleared. */
+  /**
+   * Records in the next trace that a member with the current durable trace has the data of all
+   * chunks whose bits are cleared.
+   */
   void clearsBehindTrace() {
     trace = new Trace(trace.number(), trace.before(), durableTrace.number());
   }
@@ -142,7 +167,7 @@ final class DurableSlot implements GroupCommit.Source {
     return last;
   }
 
-  /** Sets the bit and lets its page go out unless the bit is stable. */
+  /** Sets a bit, and schedules its page for writing unless the bit is stable. */
   void set(long chunk) {
     bits.set(chunk);
     if (!bits.areStable(chunk, chunk)) {
@@ -150,7 +175,10 @@ final class DurableSlot implements GroupCommit.Source {
     }
   }
 
-  /** Sets those of 64 bits that stand for a chunk, and returns them. */
+  /**
+   * Merges a word of 64 bits into the slot, and returns those of the bits that correspond to a
+   * chunk.
+   */
   long merge(int word, long ones) {
     long merged = bits.merge(word, ones);
     if (!bits.isStableWord(word)) {
@@ -159,42 +187,50 @@ final class DurableSlot implements GroupCommit.Source {
     return merged;
   }
 
-  /** Clears the bit; its page goes out with {@link #writeCleared} or for another reason. */
+  /** Clears a bit. Its page is written by {@link #writeCleared}, or earlier for another reason. */
   void clear(long chunk) {
     bits.clear(chunk);
     cleared.set(SlotBits.pageOf(chunk));
   }
 
-  /** Returns when the bits of these chunks, which are set, are durable; both ends included. */
+  /**
+   * Waits until the bits of an inclusive range of chunks are durable. The bits must already be set.
+   */
   void awaitDurable(long first, long last) throws IOException {
     commit.await(() -> bits.areStable(first, last));
   }
 
-  /** The same without a thread: the write hears of it, see {@link GroupCommit#whenDurable}. */
+  /**
+   * Like {@link #awaitDurable}, but notifies the write instead of blocking a thread; see {@link
+   * GroupCommit#whenDurable}.
+   */
   void whenDurable(long first, long last, FirstWrite write) {
     commit.whenDurable(() -> bits.areStable(first, last), write);
   }
 
-  /** Asks for a write of the bits set, see {@link GroupCommit#ask}. */
+  /** Requests a write of the bits that were set; see {@link GroupCommit#ask}. */
   boolean ask() {
     return commit.ask();
   }
 
-  /** Begins it, if there is a thread for it. Without the lock. */
+  /** Starts the requested write, if a thread is available. The caller must not hold the lock. */
   void go() {
     try {
       commit.go();
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      // whose bits these are has heard of it, and nobody waits for the others
+      // The writes that need these bits have been notified, and nothing waits for the other bits.
     }
   }
 
-  /** Returns when no page is under way. */
+  /** Waits until no page write is in flight. */
   void awaitEnd() throws InterruptedIOException {
     commit.awaitEnd();
   }
 
-  /** Writes the pages that lost bits, and those that an earlier failure left unwritten. */
+  /**
+   * Writes the pages in which bits were cleared, and any pages that an earlier failure left
+   * unwritten.
+   */
   void writeCleared() throws IOException {
     BitSet pages = commit.wanted();
     pages.or(cleared);
@@ -207,7 +243,7 @@ final class DurableSlot implements GroupCommit.Source {
     commit.write(all);
   }
 
-  /** Changes the header; returns when page 0 is durable with it, and a new trace. */
+  /** Changes the header, and returns when page 0 and a new trace are durable. */
   void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
     header = change.apply(header);
     BitSet pages = isTraced() ? tracePage() : new BitSet();
@@ -215,35 +251,41 @@ final class DurableSlot implements GroupCommit.Source {
     commit.write(pages);
   }
 
-  /** The header records this size from its next write on. */
+  /** Sets the size that the header records from its next write on. */
   void covers(long sectors) {
     header = header.toBuilder().syncSize(sectors).build();
   }
 
-  /** Whether bits may be cleared at these events: header and trace on all members say so. */
+  /**
+   * Returns whether the header and trace on all members allow bits to be cleared at the given event
+   * count.
+   */
   boolean isClearedAtLeast(long events) {
     return durableHeader != null
         && durableHeader.eventsCleared() >= events
         && durableTrace.cleared() == trace.cleared();
   }
 
-  /** Pages written so far. */
+  /** Returns the number of pages written so far. */
   long written() {
     return commit.written();
   }
 
-  /** Threads that wait for pages. */
+  /** Returns the number of writers that are waiting for pages. */
   int waiting() {
     return commit.waiting();
   }
 
-  /** Milliseconds for which pages have been under way to the members; empty if none are. */
+  /**
+   * Returns for how many milliseconds the current page write has been in flight, or empty if there
+   * is none.
+   */
   OptionalLong pagesUnderWay() {
     return commit.underWay();
   }
 
   void resize(long chunks) {
-    ownTrace = Trace.NONE; // the last page is another one
+    ownTrace = Trace.NONE; // The trace moves to a different last page.
     bits.resize(chunks);
     if (leastNumber > 0 && !isTraced()) {
       follow(Trace.NONE, Math.max(leastNumber, trace.number() + 1));
@@ -252,7 +294,10 @@ final class DurableSlot implements GroupCommit.Source {
     cleared.clear(bits.pages(), Math.max(bits.pages(), cleared.length()));
   }
 
-  /** Pages that are on their way now do not reach the new member: they count for nothing. */
+  /**
+   * Copies all pages for a new member. Page writes that are in flight do not reach that member, so
+   * they do not count as durable.
+   */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copies++;
     ByteBuffer image = AlignedBuffers.shared().acquire(BitmapPage.BYTES);
@@ -266,7 +311,7 @@ final class DurableSlot implements GroupCommit.Source {
     }
   }
 
-  /** The page as it would be written now, from 0 to the buffer's limit. */
+  /** Encodes a page as it would be written now, from position 0 to the buffer's limit. */
   void copyPage(int page, ByteBuffer image) {
     image.clear().put(new byte[BitmapPage.BYTES]).clear();
     if (page == 0) {
@@ -307,7 +352,7 @@ final class DurableSlot implements GroupCommit.Source {
     }
     if (!encodedAfter.get(page).equals(copies)) {
       commit.want(page);
-      boolean _ = commit.ask(); // the writer of this batch continues with the next
+      boolean _ = commit.ask(); // The writer of this batch continues with the next batch.
       return;
     }
     if (page == 0) {

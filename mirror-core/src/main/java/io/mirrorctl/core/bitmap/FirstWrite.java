@@ -3,17 +3,20 @@ package io.mirrorctl.core.bitmap;
 import io.mirrorctl.core.block.Batch;
 
 /**
- * A write that is counted while the bits of its chunks are still to become durable, and that no
- * thread waits for. It hears once how that has ended; neither method may block.
+ * An asynchronous write that has been counted in the bitmap and is waiting for the bits of its
+ * chunks to become durable. It is notified of the outcome exactly once. Neither method may block.
  */
 public interface FirstWrite {
   /**
-   * The bits are durable: its data may go to the members.
+   * Called when the bits are durable, so that the data may be written to the members.
    *
-   * @param batch submitted soon
+   * @param batch a batch that will be submitted soon
    */
   void marked(Batch batch);
 
-  /** The bits could not be made durable. It stays counted until {@code endWrite}. */
+  /**
+   * Called when the bits could not be made durable. The write stays counted until {@code endWrite}
+   * is called.
+   */
   void unmarked();
 }

@@ -12,10 +12,11 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Writes that wait for their bits without a thread. Those whose bits have landed together begin
- * together.
+ * The asynchronous writes that are waiting for their bits to become durable. Writes whose bits
+ * become durable together are started together.
  *
- * <p>Threading: with the bitmap's lock held, but for {@link #begin} and {@link #beginElsewhere}.
+ * <p>Threading: the caller must hold the bitmap's lock, except for {@link #begin} and {@link
+ * #beginElsewhere}.
  */
 final class FirstWrites {
   private static final System.Logger LOG = System.getLogger(FirstWrites.class.getName());
@@ -25,7 +26,7 @@ final class FirstWrites {
   private final Env env;
   private final List<Parked> parked = new ArrayList<>();
 
-  /** Those that wait for nothing more, each to be given a batch. */
+  /** The writes that have finished waiting, each of which needs a batch. */
   private final Queue<Consumer<Batch>> ready = new ConcurrentLinkedQueue<>();
 
   FirstWrites(Env env) {
@@ -36,12 +37,12 @@ final class FirstWrites {
     parked.add(new Parked(durable, write));
   }
 
-  /** How many wait for pages. */
+  /** Returns the number of writes that are waiting for pages. */
   int size() {
     return parked.size();
   }
 
-  /** Pages have landed. */
+  /** Called when pages have become durable. */
   void landed() {
     parked.removeIf(one -> {
       boolean durable = one.durable.getAsBoolean();
@@ -52,13 +53,16 @@ final class FirstWrites {
     });
   }
 
-  /** Pages could not be written. Threads will wait for them, whichever they were. */
+  /**
+   * Called when pages could not be written. All waiting writes fall back to waiting on a thread,
+   * whichever pages they need.
+   */
   void failed() {
     parked.forEach(one -> ready.add(_ -> one.write.unmarked()));
     parked.clear();
   }
 
-  /** Begins what is ready; may return only when a file system is not frozen any more. */
+  /** Starts the writes that are ready. May block for as long as a file system is frozen. */
   void begin() {
     Consumer<Batch> next = ready.poll();
     if (next == null) {
@@ -68,8 +72,8 @@ final class FirstWrites {
     while (next != null) {
       try {
         next.accept(batch);
-      } catch (RuntimeException | Error e) { // the others are to begin all the same
-        LOG.log(Level.ERROR, "the first write of a chunk", e);
+      } catch (RuntimeException | Error e) { // The other writes must still be started.
+        LOG.log(Level.ERROR, "failed to start the first write of a chunk", e);
       }
       next = batch.hasRoom() ? ready.poll() : null;
     }
@@ -80,12 +84,12 @@ final class FirstWrites {
   private static Batch batch() {
     try {
       return Submissions.ofThreadThatMayWait();
-    } catch (OutOfMemoryError e) { // files are served by threads meanwhile
+    } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
       return Batch.withoutFiles();
     }
   }
 
-  /** The same by another thread, for a caller that must not be kept. */
+  /** Runs {@link #begin} on another thread, for a caller that must not block. */
   void beginElsewhere() {
     if (!ready.isEmpty()) {
       env.ioWhenPossible(this::begin);

@@ -18,29 +18,29 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * Writes the pages that have to go out, as one batch at a time.
+ * Writes dirty bitmap pages to the members, one batch at a time.
  *
- * <p>While a batch is being written, pages gather for the next one: so any number of threads that
- * need pages on stable storage share one write and one flush, and an older image of a page never
- * lands after a newer one.
+ * <p>While a batch is being written, pages accumulate for the next batch. Any number of threads
+ * that need pages on stable storage therefore share one write and one flush, and an older image of
+ * a page never overwrites a newer image.
  *
- * <p>Threading: all methods with the bitmap's lock held, once; {@link #await} lets go of it while
- * it waits. Batches are written on a thread of their own, without the lock: a waiting thread may be
- * interrupted and leave, the batch goes on to its end.
+ * <p>Threading: the caller of any method must hold the bitmap's lock exactly once, and {@link
+ * #await} releases the lock while it waits. Batches are written on a separate thread, without the
+ * lock, so a batch runs to completion even if a waiting thread is interrupted.
  *
- * <p>Failure: pages of a failed batch are asked for again, and go out with the next batch that
- * somebody waits for. A waiter sees the failure only of a batch that began after its wait.
+ * <p>Failure: the pages of a failed batch stay dirty, and are written with the next batch that has
+ * a waiter. A waiter sees only the failure of a batch that began after its wait began.
  */
 final class GroupCommit {
-  /** 4 MiB, which is the bits of 32 TiB in chunks of 1 MiB. */
+  /** A batch of 4 MiB, which holds the bits for 32 TiB in chunks of 1 MiB. */
   private static final int MAX_PAGES_PER_BATCH = 1024;
 
-  /** What the pages hold. Called with the bitmap's lock held. */
+  /** The source of the pages' contents. Called with the bitmap's lock held. */
   interface Source {
-    /** Fills the buffer, from 0 to its capacity, with the page as it has to be now. */
+    /** Fills the buffer, from 0 to its capacity, with the current contents of the page. */
     void encode(int page, ByteBuffer into);
 
-    /** What {@link #encode} put into the buffer is durable on all members. */
+    /** Called when the image that {@link #encode} produced is durable on all members. */
     void landed(int page, ByteBuffer image);
   }
 
@@ -53,28 +53,33 @@ final class GroupCommit {
   private final PageBuffers buffers = new PageBuffers();
   private final BitSet wanted = new BitSet();
 
-  /** For each page of the slot the number of the batch it last landed in. */
+  /** For each page of the slot, the number of the batch that last wrote it. */
   private long[] landedIn;
 
-  /** Batches begun so far, which is the number of the newest. */
+  /** The number of batches begun so far, which is also the number of the newest batch. */
   private long begun;
 
-  /** Pages that have landed. */
+  /** The number of pages that have been written durably. */
   private long written;
 
-  /** When the newest began, or was about to. */
+  /** The time at which the newest batch began or was about to begin. */
   private long begunAt;
 
-  /** A thread writes batches or is about to. */
+  /** Whether a thread is writing batches or is about to. */
   private boolean running;
 
-  /** Threads in {@link #await}: without one no further batch begins, unless it was asked for. */
+  /**
+   * The number of threads in {@link #await}. Without a waiter, another batch begins only if it was
+   * requested.
+   */
   private int waiting;
 
-  /** A batch is to begin though nobody may wait for it. */
+  /** Whether a batch should begin even if it has no waiter. */
   private boolean askedFor;
 
-  /** The newest batch that failed, 0 if none did, and why. */
+  /**
+   * The number of the newest failed batch, or 0 if none has failed. The next field holds the cause.
+   */
   private long failedBatch;
 
   private Throwable failure;
@@ -89,34 +94,39 @@ final class GroupCommit {
     this.firstWrites = new FirstWrites(env);
   }
 
-  /** Lets the page go out with the next batch. */
+  /** Schedules a page for the next batch. */
   void want(int page) {
     wanted.set(page, page < landedIn.length);
   }
 
-  /** Pages written so far. */
+  /** Returns the number of pages written so far. */
   long written() {
     return written;
   }
 
-  /** Threads in {@link #await}, and writes that wait without one. */
+  /**
+   * Returns the number of threads in {@link #await} plus the number of waiting asynchronous writes.
+   */
   int waiting() {
     return waiting + firstWrites.size();
   }
 
-  /** Milliseconds for which a batch has been under way; empty if none is. */
+  /**
+   * Returns for how many milliseconds the current batch has been in flight, or empty if there is
+   * none.
+   */
   OptionalLong underWay() {
     return running
         ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - begunAt))
         : OptionalLong.empty();
   }
 
-  /** The pages that the next batch would write. */
+  /** Returns the pages that the next batch would write. */
   BitSet wanted() {
     return (BitSet) wanted.clone();
   }
 
-  /** The slot has this many pages from now on; pages past them need not be written. */
+  /** Changes the number of pages in the slot. Pages beyond the new end are no longer written. */
   void resize(int pages) {
     wanted.clear(pages, Math.max(pages, wanted.length()));
     landedIn = Arrays.copyOf(landedIn, pages);
@@ -124,17 +134,18 @@ final class GroupCommit {
   }
 
   /**
-   * Lets the write hear when this holds, which must come true when the wanted pages have landed; or
-   * when pages could not be written. Somebody has to {@link #ask} for them.
+   * Notifies a write when the condition holds, or when pages could not be written. The condition
+   * must become true once the scheduled pages are durable. The pages must be requested separately
+   * with {@link #ask}.
    */
   void whenDurable(BooleanSupplier durable, FirstWrite write) {
     firstWrites.add(durable, write);
   }
 
   /**
-   * Asks for a batch of the wanted pages, for which no thread waits.
+   * Requests a batch of the scheduled pages, for which no thread waits.
    *
-   * @return whether {@link #go} has to be called, without the lock
+   * @return whether the caller must call {@link #go} after releasing the lock
    */
   boolean ask() {
     askedFor = !wanted.isEmpty();
@@ -151,9 +162,9 @@ final class GroupCommit {
   }
 
   /**
-   * Lets a thread write batches, as it was claimed.
+   * Starts the thread that writes batches, after the writer role has been claimed.
    *
-   * @throws RejectedExecutionException if there is none; the pages stay wanted
+   * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
   void go() {
     boolean started = false;
@@ -179,7 +190,7 @@ final class GroupCommit {
     firstWrites.beginElsewhere();
   }
 
-  /** Returns when no batch is under way. */
+  /** Waits until no batch is in flight. */
   void awaitEnd() throws InterruptedIOException {
     try {
       while (running) {
@@ -190,7 +201,9 @@ final class GroupCommit {
     }
   }
 
-  /** Writes these pages as they are now or become; returns when they are durable. */
+  /**
+   * Writes the given pages with their current or later contents, and returns when they are durable.
+   */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::want);
     long since = begun;
@@ -202,7 +215,8 @@ final class GroupCommit {
   }
 
   /**
-   * Returns when this holds, which must come true when the wanted pages have landed.
+   * Waits until the condition holds. The condition must become true once the scheduled pages are
+   * durable.
    *
    * @throws InterruptedIOException if the thread is interrupted while it waits; its interrupt
    *     status stays set
@@ -246,7 +260,8 @@ final class GroupCommit {
   }
 
   private void start() throws IOException {
-    Invariant.check(!wanted.isEmpty(), "a thread waits for bits that no page is to be written for");
+    Invariant.check(
+        !wanted.isEmpty(), "a thread waits for bits, but no page is scheduled to be written");
     Invariant.check(lock.getHoldCount() == 1, "bitmap lock held %d times", lock.getHoldCount());
     claim();
     lock.unlock();
@@ -259,7 +274,10 @@ final class GroupCommit {
     }
   }
 
-  /** A disk that holds the last writes to begin keeps no batch waiting. */
+  /**
+   * Writes batches, and only then starts the last waiting writes, so that a disk that blocks those
+   * writes cannot delay a batch.
+   */
   private void run() {
     try {
       writeBatches();
@@ -268,7 +286,7 @@ final class GroupCommit {
     }
   }
 
-  /** Writes batch after batch until nothing is wanted, nobody waits, or one fails. */
+  /** Writes batches until no page is scheduled, there is no waiter, or a batch fails. */
   private void writeBatches() {
     boolean more = true;
     while (more) {
@@ -291,8 +309,9 @@ final class GroupCommit {
   }
 
   /**
-   * Fills a batch with what is wanted, if somebody wants it. If it throws, the batch has begun and
-   * has to be {@linkplain #end ended} as failed, or all would wait for it.
+   * Fills a batch with the scheduled pages, if there is a waiter or a request for them. If this
+   * method throws, the batch has begun and must be {@linkplain #end ended} as failed, or all
+   * waiters would block forever.
    */
   private boolean begin(List<BitmapPage> batch) {
     lock.lock();
@@ -318,7 +337,7 @@ final class GroupCommit {
     }
   }
 
-  /** Whether to go on with another batch. */
+  /** Records the outcome of a batch, and returns whether to continue with another batch. */
   private boolean end(List<BitmapPage> batch, Throwable failed) {
     lock.lock();
     try {
@@ -346,7 +365,10 @@ final class GroupCommit {
     }
   }
 
-  /** Aligned direct buffers of one page each, made when first asked for and kept. */
+  /**
+   * A pool of aligned direct buffers of one page each, which are allocated on first use and then
+   * kept.
+   */
   static final class PageBuffers {
     private static final int PAGES_PER_ALLOCATION = 8;
 
@@ -362,7 +384,7 @@ final class GroupCommit {
       return pages.get(number);
     }
 
-    /** A direct buffer whose address is a multiple of a page. */
+    /** Allocates a direct buffer whose address is a multiple of the page size. */
     static ByteBuffer aligned(int bytes) {
       return ByteBuffer.allocateDirect(bytes + BitmapPage.BYTES)
           .alignedSlice(BitmapPage.BYTES)

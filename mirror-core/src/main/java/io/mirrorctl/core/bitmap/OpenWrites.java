@@ -8,16 +8,17 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Counts writes into their chunks and out again.
+ * Tracks the writes in flight in each chunk, and makes each write wait until its bits are durable.
  *
- * <p>The way of a write whose bits are durable already takes no lock. It is safe against the sweep
- * for two reasons. A counter only leaves zero under the lock, so a chunk is either counted here by
- * compare-and-set, and then the sweep cannot clear it, or its bit is set again under the lock. And
- * a stable bit is taken back only when an image without it is made, under the lock, while its
- * counter is zero; so a bit that is seen stable after the chunk was counted stays so.
+ * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep
+ * for two reasons. First, a counter changes from zero only under the lock. A chunk is therefore
+ * either counted here with compare-and-set, after which the sweep cannot clear it, or has its bit
+ * set again under the lock. Second, a bit stops being stable only when an image without the bit is
+ * encoded, under the lock, while the chunk's counter is zero. A bit that is seen to be stable after
+ * the chunk was counted therefore stays stable.
  *
- * <p>Chunks are counted in rising order, so that writers that wait at full counters never wait for
- * each other.
+ * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot
+ * deadlock.
  */
 final class OpenWrites {
   private final ReentrantLock lock;
@@ -35,15 +36,16 @@ final class OpenWrites {
     this.ahead = ahead;
   }
 
-  /** Counts a client's write into these chunks and returns when their bits are durable. */
+  /** Counts a client's write in the given chunks, and returns when their bits are durable. */
   void start(long first, long last) throws IOException {
     start(first, last, ahead.isLedBy(last));
   }
 
   /**
-   * The same.
+   * Like {@link #start(long, long)}, but the caller decides whether the write takes part in
+   * sequence prediction.
    *
-   * @param leads whether it may bring a sequence forward
+   * @param leads whether the write may advance a sequence
    */
   void start(long first, long last, boolean leads) throws IOException {
     count(first, last);
@@ -70,7 +72,10 @@ final class OpenWrites {
     }
   }
 
-  /** Counts a write into these chunks if their bits are durable already, and else does nothing. */
+  /**
+   * Counts a write in the given chunks if their bits are already durable. Otherwise does nothing
+   * and returns false.
+   */
   boolean tryStart(long first, long last) {
     if (slot.isResting() || !slot.bits().areStable(first, last)) {
       return false;
@@ -91,15 +96,14 @@ final class OpenWrites {
   }
 
   /**
-   * Counts a write into these chunks, and has their bits written with the next {@link
-   * Batch#submit}.
+   * Counts a write in the given chunks, and writes their bits on the next {@link Batch#submit}.
    *
-   * @param write hears when they are durable
-   * @return false, with nothing done, if that is not what it has to wait for
+   * @param write notified when the bits are durable
+   * @return false, with nothing done, if the write has to wait for something other than its bits
    */
   boolean startFirst(long first, long last, Batch batch, FirstWrite write) {
     boolean leads = ahead.isLedBy(last);
-    if (!lock.tryLock()) { // it may be held while pages are written to a disk that hangs
+    if (!lock.tryLock()) { // The lock may be held while pages are written to a hung disk.
       return false;
     }
     try {
@@ -161,13 +165,15 @@ final class OpenWrites {
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted in the queue of writers of chunk " + chunk);
+      throw new InterruptedIOException("interrupted while waiting to write chunk " + chunk);
     } finally {
       lock.unlock();
     }
   }
 
-  /** Lock held; false if the counter is full. */
+  /**
+   * Counts a writer, or returns false if the counter is saturated. The caller must hold the lock.
+   */
   private boolean tryCount(long chunk) {
     if (!counters.isZero(chunk)) {
       return counters.begin(chunk);
@@ -177,7 +183,7 @@ final class OpenWrites {
     return true;
   }
 
-  /** Counts a write out of these chunks. */
+  /** Records the end of a write in the given chunks. */
   void end(long first, long last, boolean needed) {
     boolean madeRoom = false;
     for (long chunk = first; chunk <= last; chunk++) {

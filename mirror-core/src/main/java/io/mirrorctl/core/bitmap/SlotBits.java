@@ -10,16 +10,16 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * The bits of a slot twice: as they should be, and as every member is known to have them on stable
- * storage.
+ * Two copies of a slot's bits: the desired bits, and the bits that every member is known to have on
+ * stable storage.
  *
- * <p>A bit is stable if the newest image of its page that was ever handed out, and the newest that
- * landed, both have it: whatever a crash does to a write in flight, the bit is read as one. So the
- * stable bits lose a bit when an image without it is encoded, and gain bits when an image has
- * landed.
+ * <p>A bit is stable if it is set both in the newest image of its page that was ever encoded and in
+ * the newest image that is durable. A stable bit reads as one regardless of what a crash does to a
+ * write in flight. A bit therefore stops being stable when an image without it is encoded, and
+ * becomes stable when an image with it is durable.
  *
- * <p>Threading: everything under the bitmap's lock, except {@link #areStable}, which is for any
- * thread. At most one image of a page is out at a time.
+ * <p>Threading: guarded by the bitmap's lock, except that any thread may call {@link #areStable}.
+ * At most one image of a page is in flight at a time.
  */
 final class SlotBits {
   private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
@@ -41,7 +41,7 @@ final class SlotBits {
     return Math.toIntExact(Math.ceilDiv(chunks, Long.SIZE));
   }
 
-  /** The page that holds this chunk's bit. */
+  /** Returns the page that holds the given chunk's bit. */
   static int pageOf(long chunk) {
     return Math.toIntExact((chunk / Long.SIZE + HEADER_WORDS) / PAGE_WORDS);
   }
@@ -54,7 +54,7 @@ final class SlotBits {
     return chunks;
   }
 
-  /** How many bits are set. */
+  /** Returns the number of bits that are set. */
   long count() {
     return set;
   }
@@ -63,7 +63,7 @@ final class SlotBits {
     return (int) (chunk / Long.SIZE);
   }
 
-  /** Whether any chunk has its bit in this word. */
+  /** Returns whether the given word holds the bit of any chunk. */
   boolean hasWord(int word) {
     return word < bits.length;
   }
@@ -83,7 +83,7 @@ final class SlotBits {
     }
   }
 
-  /** Sets all of these 64 bits that stand for a chunk, and returns those. */
+  /** Sets those of the given 64 bits that correspond to a chunk, and returns them. */
   long merge(int word, long ones) {
     long valid = ones & validBits(word);
     set += Long.bitCount(valid & ~bits[word]);
@@ -91,12 +91,18 @@ final class SlotBits {
     return valid;
   }
 
-  /** The first chunk from this one on whose bit is set, or the number of chunks. */
+  /**
+   * Returns the first chunk at or after the given chunk whose bit is set, or the number of chunks
+   * if there is none.
+   */
   long nextSet(long chunk) {
     return nextWith(chunk, 0);
   }
 
-  /** The first chunk from this one on whose bit is clear, or the number of chunks. */
+  /**
+   * Returns the first chunk at or after the given chunk whose bit is clear, or the number of chunks
+   * if there is none.
+   */
   long nextClear(long chunk) {
     return nextWith(chunk, -1);
   }
@@ -121,7 +127,7 @@ final class SlotBits {
     return rest >= Long.SIZE ? -1 : (1L << rest) - 1;
   }
 
-  /** Whether all bits of these chunks, both ends included, are stable. */
+  /** Returns whether all bits of an inclusive range of chunks are stable. */
   boolean areStable(long first, long last) {
     long[] words = stable;
     for (long chunk = first; chunk <= last; chunk++) {
@@ -132,7 +138,7 @@ final class SlotBits {
     return true;
   }
 
-  /** Whether the bits of this word are all stable where they are set. */
+  /** Returns whether all set bits in the given word are stable. */
   boolean isStableWord(int word) {
     return (bits[word] & ~stable[word]) == 0;
   }
@@ -149,7 +155,10 @@ final class SlotBits {
     return (word + HEADER_WORDS - page * PAGE_WORDS) * Long.BYTES;
   }
 
-  /** Writes the bits of a page, and zeroes after the last bit, to where the page has them. */
+  /**
+   * Encodes the bits of a page at their position in the buffer, and fills the rest of the page with
+   * zeroes.
+   */
   void encode(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
     long[] known = stable;
@@ -164,7 +173,9 @@ final class SlotBits {
     }
   }
 
-  /** As {@link #encode}, with every bit that counts as durable, and only looking. */
+  /**
+   * Like {@link #encode}, but also includes every bit that counts as stable, and changes no state.
+   */
   void copy(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
     int word = firstWord(page);
@@ -173,7 +184,7 @@ final class SlotBits {
     }
   }
 
-  /** The image that {@link #encode} made is durable on all members. */
+  /** Records that an image produced by {@link #encode} is durable on all members. */
   void landed(int page, ByteBuffer image) {
     image.order(LITTLE_ENDIAN);
     long[] known = stable;
@@ -188,7 +199,7 @@ final class SlotBits {
     }
   }
 
-  /** Adds chunks with clear bits, or forgets the last chunks. */
+  /** Adds chunks with clear bits, or drops the chunks beyond the new end. */
   void resize(long newChunks) {
     chunks = newChunks;
     bits = Arrays.copyOf(bits, words(newChunks));

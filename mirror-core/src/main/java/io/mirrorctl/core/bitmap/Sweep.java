@@ -6,20 +6,21 @@ import java.util.OptionalLong;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Clears the bits of chunks that have been idle for a while.
+ * The periodic sweep that clears the bits of chunks that have been idle for a while.
  *
- * <p>An idle counter stands at 2. A pass makes it 1, a later pass makes it 0 and clears the bit. A
- * counter that is 1 before the members are flushed and 1 after it had no writer and no copy in
- * between, since only a pass makes it 1 again: everything that was ever written to the chunk is
- * then on stable storage of all members. So it is if the counter has become 1 in between as the bit
- * was set {@linkplain Ahead ahead}: then nothing was written since the bit was clear.
+ * <p>The counter of an idle chunk is 2. One pass lowers it to 1, and a later pass lowers it to 0
+ * and clears the bit. Only a pass returns a counter to 1, so a counter that is 1 both before and
+ * after the members are flushed had no write and no copy in between. Everything ever written to the
+ * chunk is then on stable storage on all members. The same holds if the counter became 1 in between
+ * because the bit was set {@linkplain Ahead ahead}, since nothing has then been written since the
+ * bit was clear.
  *
- * <p>A pass leaves a {@link io.mirrorctl.core.format.Trace} on the members if a write has ended
- * since the pass before, and before it clears bits. So a disk that is an older state of itself has
- * an older trace, or lacks only what was written since the last pass.
+ * <p>A pass writes a {@link io.mirrorctl.core.format.Trace} to the members if a write has ended
+ * since the previous pass, and before it clears bits. A disk that was reverted to an earlier state
+ * therefore either has an older trace, or lacks only the data written since the last pass.
  *
- * <p>Threading: one pass at a time; the caller sees to it. The bitmap's lock is taken for one page
- * of counters at a time.
+ * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
+ * page of counters at a time.
  */
 final class Sweep {
   private final ReentrantLock lock;
@@ -41,7 +42,7 @@ final class Sweep {
     this.trail = trail;
   }
 
-  /** Brings every idle counter one step further down, and writes the pages that lose bits. */
+  /** Lowers every idle counter by one step, and writes the pages in which bits were cleared. */
   void pass() throws IOException {
     boolean isQuiet = !trail.leave();
     step(anyToClear() ? permission() : OptionalLong.empty());
@@ -49,9 +50,10 @@ final class Sweep {
     try {
       slot.writeCleared();
       if (isQuiet) {
-        slot.rest(); // before the check: a writer counted from now on sees it
+        // Do this before the check, so that any writer counted from now on sees the idle state.
+        slot.rest();
         if (counters.isWritingFrom(0) || trail.isDue()) {
-          slot.awaken(); // what they write may be newer than all traces
+          slot.awaken(); // The data of those writers may be newer than all traces.
         }
       }
     } finally {
@@ -60,7 +62,8 @@ final class Sweep {
   }
 
   /**
-   * Brings every idle counter down to zero if that is allowed now, and leaves no page under way.
+   * Lowers every idle counter to zero if clearing is currently allowed, and waits until no page
+   * write is in flight.
    */
   void passToTheEnd() throws IOException {
     step(OptionalLong.empty());
@@ -85,7 +88,10 @@ final class Sweep {
     return false;
   }
 
-  /** The events at which bits may be cleared, with all that has to be durable before. */
+  /**
+   * Makes everything durable that must be durable before bits are cleared. Returns the event count
+   * at which bits may be cleared, or empty if they may not.
+   */
   private OptionalLong permission() throws IOException {
     OptionalLong events = clearableAtEvents();
     if (events.isEmpty()) {
@@ -98,7 +104,7 @@ final class Sweep {
         return OptionalLong.empty();
       }
       if (slot.isTraced()) {
-        slot.advance(); // a member with this trace has what was flushed
+        slot.advance(); // A member that has this trace also has the flushed data.
         if (!storage.clearableAtEvents().equals(events)) {
           // A member that was failed meanwhile lacks this trace, and would look like a snapshot.
           return OptionalLong.empty();
@@ -141,10 +147,10 @@ final class Sweep {
     }
   }
 
-  /** Lock held. */
+  /** Lowers the idle counters of one page. The caller must hold the lock. */
   private void step(int number, CounterPage page, OptionalLong permission) {
     if (counters.page(number) != page) {
-      return; // the array has got smaller
+      return; // The array has shrunk.
     }
     boolean mayClear =
         permission.isPresent()

@@ -6,13 +6,14 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * When a slot leaves traces on the members: with every pass of the sweep, and with a client's flush
- * if that costs little. A trace is written only if it records a write.
+ * Decides when a slot writes traces to the members: on every pass of the sweep, and on a client's
+ * flush if the cost is low. A trace is written only if data has been written since the previous
+ * trace.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class Trail {
-  /** Flushes spend at most one part in so many of their time on traces. */
+  /** Flushes spend at most about 1/SHARE of their time writing traces. */
   private static final int SHARE = 20;
 
   private final ReentrantLock lock;
@@ -20,10 +21,10 @@ final class Trail {
   private final Ticker ticker;
   private final AtomicBoolean flushing = new AtomicBoolean();
 
-  /** A write has ended since the last trace began. */
+  /** Whether a write has ended since the last trace was started. */
   private volatile boolean untold;
 
-  /** By the ticker: no flush leaves a trace before. */
+  /** The ticker time before which no flush writes a trace. */
   private volatile long dueAt;
 
   Trail(ReentrantLock lock, DurableSlot slot, Ticker ticker) {
@@ -33,25 +34,28 @@ final class Trail {
     this.dueAt = ticker.read();
   }
 
-  /** A write has ended. */
+  /** Records that a write has ended. */
   void wrote() {
     if (!untold) {
       untold = true;
     }
   }
 
-  /** Whether a write has ended since the last trace began. */
+  /** Returns whether a write has ended since the last trace was started. */
   boolean isDue() {
     return untold;
   }
 
-  /** A client's flush is done, and waits for this. */
+  /**
+   * Writes a trace, if one is due, after a client's flush. The flush completes when this method
+   * returns.
+   */
   void flushed() {
     if (untold && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
       try {
         boolean _ = leave();
       } catch (IOException e) {
-        // the flush has done what it promises; the next sweep says what is wrong
+        // The flush itself has succeeded. The next sweep will report the error.
       } finally {
         flushing.set(false);
       }
@@ -59,8 +63,8 @@ final class Trail {
   }
 
   /**
-   * Returns when the members can be distinguished from all their states before the last completed
-   * write.
+   * Writes traces, and returns when the members can be distinguished from all their states before
+   * the last completed write.
    *
    * @return false if nothing was written since the last trace
    */

@@ -24,35 +24,36 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * Which chunks of the array may differ between its members: the write-intent bitmap of one slot.
+ * The write-intent bitmap of one slot, which records the chunks in which the array's members may
+ * differ.
  *
- * <p>Contract: while a write is between {@link #startWrite} and {@link #endWrite}, and after it
- * until everything has been flushed while all roles are in sync, the bits of its chunks are durable
- * on every member. A bit on disk may be set without need, and is set early where a client writes in
- * sequence; it is never clear in error. A chunk that has to be copied is <em>needed</em>; it keeps
- * its bit until the copy has ended well.
+ * <p>Contract: the bits of a write's chunks are durable on every member from {@link #startWrite} to
+ * {@link #endWrite}, and afterwards until all data has been flushed while all roles are in sync. A
+ * bit on disk may be set unnecessarily, and is set early for a client that writes sequentially, but
+ * it is never wrongly clear. A chunk that has to be copied is called <em>needed</em>, and keeps its
+ * bit until the copy has succeeded.
  *
- * <p>Units: ranges are in sectors of 512 bytes from the start of the array's data, chunks count
- * from 0. A range that reaches past the array's end is refused with {@link
+ * <p>Units: ranges are in 512-byte sectors from the start of the array's data, and chunks are
+ * numbered from 0. A range that extends past the end of the array is rejected with {@link
  * IllegalArgumentException}.
  *
- * <p>Threading: every method may be called from any number of threads at once. A write into chunks
- * whose bits are durable takes no lock. Only {@link #startWrite}, {@link #markNeeded}, {@link
- * #sweep}, {@link #flushClean}, {@link #updateHeader}, {@link #rewriteAll} and {@link #resize} do
- * I/O; a thread that waits in them may be interrupted and gets {@link InterruptedIOException} with
- * its interrupt status set, while pages that are being written go on to their end.
+ * <p>Threading: thread-safe. A write to chunks whose bits are durable takes no lock. Only {@link
+ * #startWrite}, {@link #markNeeded}, {@link #sweep}, {@link #flushClean}, {@link #updateHeader},
+ * {@link #rewriteAll} and {@link #resize} perform I/O. A thread that is interrupted while waiting
+ * in one of them gets {@link InterruptedIOException} with its interrupt status set, and page writes
+ * in flight run to completion.
  *
  * <p>Failure: if pages cannot be written, the threads that wait for them get an {@link
- * IOException}, and the next one that needs the bitmap tries again.
+ * IOException}, and the next thread that needs the bitmap retries the write.
  */
 public final class WriteIntentBitmap {
-  /** Chunks handled in one hold of the lock. */
+  /** The number of chunks processed per acquisition of the lock. */
   private static final int STRETCH = 64 * 1024;
 
-  /** Guards counters that leave or reach zero, and the slot. Held during no I/O. */
+  /** Guards the slot, and changes of a counter from or to zero. Never held during I/O. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** One sweep or resize at a time; taken before {@link #lock}. */
+  /** Serializes sweeps and resizes. Acquired before {@link #lock}. */
   private final ReentrantLock sweeping = new ReentrantLock();
 
   /** See {@link #hasUntrackedWrites}. A flag is set before its chunk becomes needed. */
@@ -69,10 +70,11 @@ public final class WriteIntentBitmap {
   private volatile BitmapGeometry geometry;
 
   /**
-   * A bitmap in which no bit is set and nothing is known about the members' copies of it.
+   * Creates a bitmap in which no bit is set, and whose copies on the members are unknown.
    *
-   * @param geometry size and chunk
-   * @param header what page 0 will say from its next write on, of the same geometry
+   * @param geometry the array size and chunk size
+   * @param header the header that page 0 will contain from its next write on; it must have the same
+   *     geometry
    */
   public WriteIntentBitmap(
       BitmapGeometry geometry, BitmapHeader header, BitmapStorage storage, Env env) {
@@ -91,26 +93,26 @@ public final class WriteIntentBitmap {
     checkArgument(
         header.syncSize() == geometry.syncSizeSectors()
             && header.chunksize() == geometry.chunkBytes(),
-        "bitmap header %s is not of %s",
+        "bitmap header %s does not match %s",
         header,
         geometry);
   }
 
   /**
-   * Adds the bits of a slot as it is on a member, this one's or another's. Every bit set there is
-   * then set and needed here, but durable only after {@link #rewriteAll}, which has to come before
-   * any copy.
+   * Merges in the bits of this or another slot, as read from a member. Each of those bits becomes
+   * set and its chunk needed. The bits are durable only after {@link #rewriteAll}, which must
+   * precede any copy.
    *
-   * @param bits as {@link SlotImage#bits} has them, of the same geometry; its position does not
-   *     move, and bits past the last chunk are ignored
+   * @param bits the bits in the format of {@link SlotImage#bits}, with the same geometry; the
+   *     buffer's position is not changed, and bits past the last chunk are ignored
    */
   public void load(ByteBuffer bits) {
     load(geometry, bits);
   }
 
   /**
-   * The same, for a caller that has fitted the bits to the bitmap's size of a moment ago; what now
-   * lies past the end is ignored.
+   * Like {@link #load(ByteBuffer)}, for bits that were sized for a recent geometry of the bitmap.
+   * Bits past the current end are ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
     load(of, bits, false);
@@ -123,7 +125,10 @@ public final class WriteIntentBitmap {
    */
   public void load(BitmapGeometry of, ByteBuffer bits, boolean tracked) {
     checkArgument(
-        bits.remaining() == of.bitmapBytes(), "%s bytes of bits for %s", bits.remaining(), of);
+        bits.remaining() == of.bitmapBytes(),
+        "%s bytes of bits do not match %s",
+        bits.remaining(),
+        of);
     ByteBuffer from = bits.slice().order(ByteOrder.LITTLE_ENDIAN);
     while (from.hasRemaining()) {
       int bytes = Math.min(from.remaining(), STRETCH / Byte.SIZE);
@@ -158,17 +163,18 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** Lock held. */
+  /** Marks a chunk as needed. The caller must hold the lock. */
   private void need(long chunk) {
     counters.ensurePageOf(chunk).need(ChunkCounters.indexOf(chunk));
   }
 
   /**
-   * Counts a write into each chunk of the range, and returns when all their bits are durable: only
-   * then may its data go to a member. Every successful call is followed by one {@link #endWrite} of
-   * the same range. Waits while a chunk has as many writers as its counter can hold, 16381.
+   * Counts a write in each chunk of the range, and returns when all their bits are durable. Only
+   * then may the data be written to a member. Every successful call must be followed by one {@link
+   * #endWrite} of the same range. The call waits while a chunk has the maximum of 16381 writers.
    *
-   * @throws IOException if the bits could not be made durable; nothing is counted then
+   * @throws IOException if the bits could not be made durable, in which case the write is not
+   *     counted
    */
   public void startWrite(SectorRange range) throws IOException {
     if (range.isEmpty()) {
@@ -179,11 +185,11 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * As {@link #startWrite}, but never waits: the write is counted only if its data may go to the
-   * members at once.
+   * Like {@link #startWrite}, but never waits. The write is counted only if its data may be written
+   * to the members immediately.
    *
-   * @return whether it was; then one {@link #endWrite} follows. False means only that {@link
-   *     #startWrite} might have to wait
+   * @return true if the write was counted, in which case one {@link #endWrite} must follow; false
+   *     means only that {@link #startWrite} might have to wait
    */
   public boolean tryStartWrite(SectorRange range) {
     if (range.isEmpty()) {
@@ -194,13 +200,13 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * As {@link #startWrite}, for a write of chunks whose bits are not durable yet, and without a
-   * thread that waits: the bits are written with the next {@link Batch#submit}.
+   * Like {@link #startWrite}, but asynchronous, for a write to chunks whose bits are not yet
+   * durable. The bits are written on the next {@link Batch#submit}.
    *
-   * @param write hears when they are durable, or cannot be made so; in both cases one {@link
-   *     #endWrite} has to follow
-   * @return false, and nothing has happened, if it would have to wait for something else, or for
-   *     nothing
+   * @param write notified when the bits are durable or cannot be made durable; in both cases one
+   *     {@link #endWrite} must follow
+   * @return false, with nothing done, if the write would have to wait for something else, or need
+   *     not wait at all
    */
   public boolean startFirstWrite(SectorRange range, Batch batch, FirstWrite write) {
     BitmapGeometry now = geometry;
@@ -209,10 +215,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Counts the write out.
+   * Records the end of a write.
    *
-   * @param onAllMembers false if the write failed, or missed data on a member that stays: its
-   *     chunks become needed
+   * @param onAllMembers false if the write failed or did not reach a member that stays in the
+   *     array, in which case its chunks become needed
    */
   public void endWrite(SectorRange range, boolean onAllMembers) {
     if (range.isEmpty()) {
@@ -222,26 +228,30 @@ public final class WriteIntentBitmap {
     if (!onAllMembers) {
       untracked.set(now.firstChunk(range), now.lastChunk(range));
     }
-    trail.wrote(); // first: the sweep looks for writes that are under way, and then here
+    // Do this first, because the sweep checks for writes in flight before it checks this flag.
+    trail.wrote();
     writes.end(now.firstChunk(range), now.lastChunk(range), !onAllMembers);
   }
 
   /**
-   * All that clients have written is durable, as they asked: leaves a trace of it now and then, so
-   * that an older state of a member is not taken for the present one.
+   * Records that a client's flush has made all its writes durable. Occasionally writes a trace, so
+   * that an older state of a member is not mistaken for the current state.
    */
   public void flushed() {
     trail.flushed();
   }
 
-  /** The first chunk from this one on that has to be copied and is not being copied. */
+  /**
+   * Returns the first chunk at or after the given chunk that has to be copied and is not being
+   * copied.
+   */
   public OptionalLong nextNeeded(long fromChunk) {
     return counters.nextNeeded(fromChunk, geometry.chunks());
   }
 
   /**
-   * Whether a chunk of the range has to be copied or is being copied; what lies past the last chunk
-   * counts as needed.
+   * Returns whether any chunk of the range has to be copied or is being copied. A range past the
+   * last chunk counts as needed.
    */
   public boolean isAnyNeeded(SectorRange range) {
     BitmapGeometry now = geometry;
@@ -281,7 +291,7 @@ public final class WriteIntentBitmap {
     return untracked.get(chunk) || extended.get(chunk);
   }
 
-  /** Whether a chunk of the range has its bit set. */
+  /** Returns whether any chunk of the range has its bit set. */
   public boolean isAnyDirty(SectorRange range) {
     long chunkSectors = geometry.chunkSectors();
     for (long chunk = range.start() / chunkSectors; chunk * chunkSectors < range.end(); chunk++) {
@@ -293,9 +303,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * A copy of the chunk begins; to be called before its source is read.
+   * Records the start of a chunk's copy. Must be called before the source is read.
    *
-   * @return whether it has to be copied; false for one that is gone, as the array has got smaller
+   * @return whether the chunk has to be copied; false if the chunk no longer exists because the
+   *     array has shrunk
    */
   public boolean startSync(long chunk) {
     CounterPage page = counters.pageOf(chunk);
@@ -308,11 +319,11 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * The copy of the chunk has ended. If it is to be copied again, because the copy failed or
-   * because {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} said so meanwhile,
-   * it is needed again. Does nothing for a chunk that is not being copied.
+   * Records the end of a chunk's copy. The chunk becomes needed again if the copy failed, or if
+   * {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked it in the meantime.
+   * Does nothing for a chunk that is not being copied.
    *
-   * @param copied true if all members that are written now hold the same data
+   * @param copied true if all members that currently receive writes hold the same data
    */
   public void endSync(long chunk, boolean copied) {
     CounterPage page = counters.pageOf(chunk);
@@ -324,8 +335,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Makes these chunks needed, once their bits are durable. If it throws, the last of them are not
-   * needed.
+   * Marks the chunks of a range as needed, once their bits are durable. If this method throws, the
+   * last chunks of the range are not marked.
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
@@ -382,16 +393,19 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * One pass of the clearing, to be called every daemon_sleep seconds. The bit of a chunk is
-   * cleared by the second pass after its last write or copy, later if the array is not in sync
-   * then: after a flush of all members, and once a header is durable whose events_cleared is the
-   * superblock's events.
+   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. The second pass
+   * after a chunk's last write or copy clears its bit, or a later pass if the array is not in sync
+   * at that time. Bits are cleared only after all members have been flushed, and once a header is
+   * durable whose events_cleared equals the superblock's event count.
    */
   public void sweep() throws IOException {
     sweepWith(Sweep::pass);
   }
 
-  /** For a clean stop: clears and writes every bit that may be cleared without waiting longer. */
+  /**
+   * Clears and writes every bit that may be cleared, without the usual delay. Used for a clean
+   * shutdown.
+   */
   public void flushClean() throws IOException {
     sweepWith(Sweep::passToTheEnd);
   }
@@ -415,7 +429,8 @@ public final class WriteIntentBitmap {
       sweeping.lockInterruptibly();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while the write-intent bitmap was swept");
+      throw new InterruptedIOException(
+          "interrupted while waiting for a sweep of the write-intent bitmap");
     }
   }
 
@@ -442,10 +457,11 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Changes the header, and returns when page 0 is durable with it. Size and chunk must stay, and
-   * events_cleared must not go back. If page 0 cannot be written the change stays in memory.
+   * Changes the header, and returns when page 0 is durable with the new header. The size and chunk
+   * size must not change, and events_cleared must not decrease. If page 0 cannot be written, the
+   * change remains in memory.
    *
-   * @param change called once with the lock held
+   * @param change called once, with the lock held
    */
   public void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
     update(() -> slot.updateHeader(old -> checkedChange(old, change.apply(old))));
@@ -462,45 +478,47 @@ public final class WriteIntentBitmap {
     return changed;
   }
 
-  /** Writes all pages, for a member that was added or a slot that was loaded. */
+  /** Writes all pages, after a member was added or a slot was loaded. */
   public void rewriteAll() throws IOException {
     update(slot::writeAll);
   }
 
   /**
-   * Gives every page as it would be written now, bits that are not yet durable included: for a
-   * member that is to receive pages from now on. Pages that are on their way elsewhere reach it
-   * later.
+   * Passes every page to a sink as it would be written now, including bits that are not yet
+   * durable. This initializes a member that will receive pages from now on. Pages that are
+   * currently being written to the other members reach the new member later.
    *
-   * @param sink called with the lock held, so that no bit changes meanwhile; its buffer is used
-   *     again
+   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that
+   *     it receives is reused
    */
   public void copyTo(PageSink sink) throws IOException {
     update(() -> slot.copyTo(sink));
   }
 
   /**
-   * Fills the buffer, from 0 to its limit, with page 0 as it would be written now. What does not
-   * overtake later pages may go to a member any time; it makes nothing durable.
+   * Fills the buffer, from 0 to its limit, with page 0 as it would be written now. The image may be
+   * written to a member at any time, provided that it stays in order with later page writes.
+   * Writing it does not make any bit count as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
     update(() -> slot.copyPage(0, into));
   }
 
-  /** Takes a page. */
+  /** A consumer of page images. */
   @FunctionalInterface
   public interface PageSink {
     void page(int index, ByteBuffer image) throws IOException;
   }
 
   /**
-   * Gives the bitmap another size; the chunk must stay. Chunks that are new, in whole or in part,
-   * become needed, unless their members are known to be equal. Returns when all pages are durable,
-   * the header that records the new size last. If writing fails, the new size holds in memory; the
-   * call may be repeated, or another may take the size back. No chunk may be copied meanwhile.
+   * Changes the size of the bitmap. The chunk size must not change. Chunks that are wholly or
+   * partly new become needed, unless the members are known to be equal there. Returns when all
+   * pages are durable; the header that records the new size is written last. If writing fails, the
+   * new size remains in effect in memory, and the call may be repeated or another call may restore
+   * the old size. No chunk may be copied during the call.
    *
-   * @param equal whether what is new is the same on all members
-   * @throws IllegalStateException if a write is under way in a chunk that would go
+   * @param equal whether the new range is identical on all members
+   * @throws IllegalStateException if a write is in flight in a chunk that would be removed
    */
   public void resize(BitmapGeometry resized, boolean equal) throws IOException {
     checkArgument(
@@ -524,9 +542,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * The same in memory only, with no chunk needed for it: another node has changed the array's size
-   * and sees to what is new. Nothing is written or copied meanwhile, and the members get the pages
-   * by {@link #copyTo} before that goes on.
+   * Changes the size in memory only, without marking any chunk as needed, because another node has
+   * resized the array and is responsible for the new range. Nothing is written or copied during the
+   * call, and the members must receive the pages through {@link #copyTo} before I/O resumes.
    */
   public void follow(BitmapGeometry resized) {
     checkArgument(
@@ -555,7 +573,7 @@ public final class WriteIntentBitmap {
       long chunks = resized.chunks();
       checkState(
           !counters.isWritingFrom(chunks),
-          "chunks from %s on are still written; the bitmap keeps its size",
+          "chunks from %s on are still being written; the bitmap keeps its size",
           chunks);
       counters.resize(chunks);
       slot.resize(chunks);
@@ -566,42 +584,43 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Goes on from the trace of this slot that was found on the members; to be called before anything
-   * is written.
+   * Continues from the trace of this slot that was found on the members. Must be called before
+   * anything is written.
    *
-   * @param atLeast the number of the next one, unless that found is higher
+   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
+   *     number
    */
   public void follow(Trace found, long atLeast) {
     update(() -> slot.follow(found, atLeast));
   }
 
   /**
-   * The newest trace that all members have, at the end of the slot's last page; none before this
-   * bitmap has left one, and where it leaves none.
+   * Returns the newest trace that all members have at the end of the slot's last page. There is
+   * none until this bitmap has written a trace, or if it writes no traces.
    */
   public Trace trace() {
     return slot.ownTrace();
   }
 
-  /** The header as the next write of page 0 has it. */
+  /** Returns the header that the next write of page 0 will contain. */
   public BitmapHeader header() {
     return slot.header();
   }
 
-  /** Size and chunk. */
+  /** Returns the array size and chunk size. */
   public BitmapGeometry geometry() {
     return geometry;
   }
 
   /**
-   * Pages that are on their way to the members.
+   * The status of the page writes that are in flight to the members.
    *
-   * @param waiting writes and threads that wait for them
-   * @param millis since the first of them went out
+   * @param waiting the number of writes and threads that are waiting for the pages
+   * @param millis the time since the first of the pages was submitted
    */
   public record PagesUnderWay(int waiting, long millis) {}
 
-  /** What is being written at this moment; empty if nothing is. */
+  /** Returns the status of the current page writes, or empty if none are in flight. */
   public Optional<PagesUnderWay> pagesUnderWay() {
     lock.lock();
     try {
@@ -614,22 +633,24 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** How many pages were written so far, each to all members. */
+  /** Returns the number of pages written so far, each to all members. */
   public long pagesWritten() {
     return locked(slot::written);
   }
 
-  /** How many chunks have their bit set. */
+  /** Returns the number of chunks whose bit is set. */
   public long dirtyChunks() {
     return locked(() -> slot.bits().count());
   }
 
-  /** Every run of chunks whose bits are set, in rising order. */
+  /** Returns all ranges of chunks whose bits are set, in ascending order. */
   public List<ChunkRange> dirtyRanges() {
     return dirtyRanges(0, Integer.MAX_VALUE);
   }
 
-  /** The first runs of chunks from this one on whose bits are set, at most so many. */
+  /**
+   * Returns at most {@code limit} ranges of chunks whose bits are set, starting at the given chunk.
+   */
   public List<ChunkRange> dirtyRanges(long fromChunk, int limit) {
     lock.lock();
     try {
@@ -648,7 +669,10 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** How many chunks have to be copied or are being copied; looks at every chunk that is in use. */
+  /**
+   * Returns the number of chunks that have to be copied or are being copied. Scans every chunk that
+   * is in use.
+   */
   public long neededChunks() {
     return counters.needed();
   }

@@ -10,34 +10,35 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * Requests to disks, handed to the kernel by one io_submit; those that a frozen file system could
- * hold by one call for each file system, after the others. If the caller is held, another thread
- * {@linkplain #moveRest takes on} what is left for other file systems.
+ * A batch of disk requests that are submitted to the kernel with a single io_submit. Requests that
+ * a frozen file system could block are submitted after the others, with one call per file system.
+ * If the caller blocks, another thread {@linkplain #moveRest takes over} the remaining requests to
+ * other file systems.
  */
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
 
-  /** Fails with EAGAIN what would have to wait for a lock or an allocation. */
+  /** Makes a request fail with EAGAIN if it would have to wait for a lock or an allocation. */
   static final int RWF_NOWAIT = 0x8;
 
   private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
   private static final int MOST = 128;
 
-  /** {@code struct iocb} of linux/aio_abi.h. */
+  /** The size of {@code struct iocb} in linux/aio_abi.h. */
   private static final int BLOCK_BYTES = 64;
 
   static final int OP_READ = 0;
   static final int OP_WRITE = 1;
   private static final int OP_FDSYNC = 3;
 
-  /** Of a flush. */
+  /** The empty buffer of a flush. */
   private static final ByteBuffer NOTHING = ByteBuffer.allocateDirect(0);
 
-  /** The holder of what holds nobody: handed over first. */
+  /** The blocker ID of requests that cannot block the caller. They are submitted first. */
   static final long NOBODY = -1;
 
-  /** Handed over, or about to be. */
+  /** Marks a request that has been submitted or is about to be. */
   private static final long GONE = Long.MAX_VALUE;
 
   private final Submissions submissions;
@@ -48,41 +49,50 @@ final class AioBatch implements Batch {
   private final BooleanSupplier[] permissions = new BooleanSupplier[MOST];
   private final Batch others = new PlainBatch();
 
-  /** What may hold the caller, or {@link #NOBODY}, or {@link #GONE}. */
+  /**
+   * For each request, the ID of the file system or disk that may block the caller, or {@link
+   * #NOBODY} or {@link #GONE}.
+   */
   private final long[] holders = new long[MOST];
 
   private final int[] chosen = new int[MOST];
   private int count;
 
-  /** Whether a file system may hold the caller while there are requests to others. */
+  /** Whether one file system may block the caller while there are requests to others. */
   private boolean severalHolders;
 
   @GuardedBy("this")
   private boolean submitting;
 
-  /** The context for those of its requests that can hold up later ones. */
+  /** The context whose completions another thread delivers if this batch's thread is blocked. */
   @GuardedBy("this")
   private AioContext context;
 
-  /** Rises with each call to the kernel. */
+  /** Incremented for each call to the kernel. */
   @GuardedBy("this")
   private int calls;
 
   @GuardedBy("this")
   private int callsSeen;
 
-  /** After a wait in vain, another thread delivers the completions of this many batches. */
+  /**
+   * After a wait for completions times out, another thread delivers the completions of this many
+   * batches.
+   */
   private static final int PAUSE = 16;
 
   private int pause;
 
   /**
-   * Has requests whose completions the batch's user delivers bit by bit; null if there are none.
+   * The context whose completions the batch's user delivers incrementally, or null if there is
+   * none.
    */
   private AioContext kept;
 
   /**
-   * @param takesHolders whether it takes writes to files, by which its user may be held
+   * Creates an empty batch.
+   *
+   * @param takesHolders whether the batch accepts writes to files, which may block its user
    */
   AioBatch(Submissions submissions, boolean takesHolders) {
     this.submissions = submissions;
@@ -98,27 +108,28 @@ final class AioBatch implements Batch {
     return count < MOST && submissions.places().isAnyFree();
   }
 
-  /** Whether it takes requests that may block the submitting thread. */
+  /** Returns whether the batch accepts requests that may block the submitting thread. */
   boolean takesHolders() {
     return takesHolders;
   }
 
   /**
-   * Adds an fdatasync, which a thread of the kernel's does.
+   * Adds an fdatasync, which a kernel thread executes.
    *
-   * @return false if there is no room
+   * @return false if the batch is full
    */
   boolean addFlush(int descriptor, BooleanSupplier mayBegin, Submissions.Ended ended) {
     return add(OP_FDSYNC, descriptor, 0, NOTHING, 0, NOBODY, mayBegin, ended);
   }
 
   /**
-   * Adds a request of all that remains in a buffer.
+   * Adds a request for the remaining bytes of a buffer.
    *
    * @param holder the file system or disk that may block the submitting thread indefinitely, or
    *     {@link #NOBODY}
-   * @param mayBegin asked right before it is handed over; if not, it ends with EAGAIN
-   * @return false if there is no room
+   * @param mayBegin checked immediately before the request is submitted; if it returns false, the
+   *     request fails with EAGAIN
+   * @return false if the batch is full
    */
   boolean add(
       int operation,
@@ -213,7 +224,7 @@ final class AioBatch implements Batch {
   }
 
   private void submit(AioContext to) {
-    // while this thread is blocked, it delivers no completions from a context of its own
+    // While this thread is blocked, it cannot deliver completions from its own context.
     boolean helped = severalHolders || kept != null;
     if (helped) {
       begin(kept == null ? to : kept);
@@ -247,7 +258,10 @@ final class AioBatch implements Batch {
     submissions.submitting().remove(this);
   }
 
-  /** Takes all requests of one holder, of nobody first; returns how many. */
+  /**
+   * Selects all requests that have the same blocker, starting with the non-blocking requests, and
+   * returns their number.
+   */
   private synchronized int choose() {
     calls++;
     long holder = GONE;
@@ -279,7 +293,8 @@ final class AioBatch implements Batch {
       long result = to.submit(kernel, all - given, pointers.address() + 8L * given);
       if (result > 0) {
         given += (int) result;
-      } else if (!Errno.EINTR.is(result)) { // that of the first alone, which was not begun
+      } else if (!Errno.EINTR.is(
+          result)) { // The error applies only to the first request, which was not started.
         long block = pointers.get(LONG, 8L * given++) - blocks.address();
         Errno known = Errno.EOPNOTSUPP.is(result) ? Errno.EOPNOTSUPP : Errno.EAGAIN;
         submissions.end((int) blocks.get(LONG, block), known.result());
@@ -287,14 +302,17 @@ final class AioBatch implements Batch {
     }
   }
 
-  /** Whether its thread has been in one call to the kernel since this was asked before. */
+  /**
+   * Returns whether the batch's thread has stayed in a single kernel call since this method was
+   * last called.
+   */
   synchronized boolean isHeld() {
     boolean held = submitting && calls == callsSeen;
     callsSeen = calls;
     return held;
   }
 
-  /** Delivers available completions, as the batch's thread may be blocked before it can. */
+  /** Delivers the available completions on behalf of the batch's thread, which may be blocked. */
   void tellEnded(AioContext.Listener listener) {
     AioContext last;
     synchronized (this) {
@@ -303,7 +321,7 @@ final class AioBatch implements Batch {
     last.tellEnded(listener);
   }
 
-  /** Moves what was not handed over yet into another, empty batch. */
+  /** Moves the requests that have not been submitted yet into another, empty batch. */
   synchronized void moveRest(AioBatch other) {
     for (int i = 0; i < count && submitting; i++) {
       if (holders[i] != GONE) {
@@ -319,12 +337,12 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Whether handing over a request to a file or disk may hold the thread that does it. The kernel
-   * can be asked to refuse instead, but not for writes to files, which it refuses too often, and
-   * not by every driver: of the device mapper's, thin and encrypted volumes cannot. What such a
-   * disk answers once is remembered.
+   * Determines whether submitting a request to a file or disk may block the submitting thread. The
+   * kernel can be asked to reject a request instead of blocking. That does not work for writes to
+   * files, which it rejects too often, or with every driver; the device mapper's thin and encrypted
+   * volumes do not support it. Once a disk reports that it lacks support, the result is remembered.
    *
-   * <p>Threading: any thread.
+   * <p>Threading: thread-safe.
    */
   static final class CallerWait {
     private static final System.Logger LOG = System.getLogger(CallerWait.class.getName());
@@ -338,7 +356,10 @@ final class AioBatch implements Batch {
       this.file = file;
     }
 
-    /** What may hold the thread, as a number, or {@link AioBatch#NOBODY}. */
+    /**
+     * Returns the ID of the file system or disk that may block the thread, or {@link
+     * AioBatch#NOBODY}.
+     */
     long holder(Transfer transfer) {
       if (file.isBlockDevice()) {
         return unavoidable ? file.device() : AioBatch.NOBODY;
@@ -346,9 +367,9 @@ final class AioBatch implements Batch {
       return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NOBODY;
     }
 
-    /** Hears how a request ended for which {@link #holder} was nobody. */
+    /** Records the result of a request that {@link #holder} classified as non-blocking. */
     void refusedToWait(Transfer transfer, int result) {
-      // of a durable write, the other flag may be what is not supported
+      // For a durable write, the unsupported flag may be RWF_DSYNC instead.
       if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {
         unavoidable = true;
         LOG.log(Level.DEBUG, "{0} does not support non-blocking requests", name);

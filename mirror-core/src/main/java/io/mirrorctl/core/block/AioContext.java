@@ -12,14 +12,14 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A context of Linux AIO: requests are handed to it, and it reports when they have completed.
+ * A Linux AIO context, which accepts requests and reports their completions.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class AioContext {
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
 
-  /** {@code struct io_event} of linux/aio_abi.h: data, obj, res, res2. */
+  /** The size of {@code struct io_event} in linux/aio_abi.h: data, obj, res, res2. */
   private static final int EVENT_BYTES = 32;
 
   private final long id;
@@ -28,33 +28,34 @@ final class AioContext {
   private final MemorySegment events;
   private final MemorySegment patience;
 
-  /** Requests that were taken, less those whose completions were delivered. */
+  /** The number of submitted requests whose completions have not been delivered. */
   private final AtomicInteger underWay = new AtomicInteger();
 
   /** Held by the thread that fetches completions, until it has delivered them. */
   private final ReentrantLock hearing = new ReentrantLock();
 
-  /** Made once: fetched completions must be delivered even if there is no memory left. */
+  /** Allocated once, because fetched completions must be delivered even if memory is exhausted. */
   private final Runnable telling = this::tellFetched;
 
   private int fetched;
   private Listener hears;
 
-  /** Hears of ends. */
+  /** A listener for completions. */
   interface Listener {
     /**
-     * One request has ended.
+     * Called when a request has completed.
      *
-     * @param result a number of bytes, or minus the errno
+     * @param result the number of bytes transferred, or the negated errno
      */
     void ended(int place, int result);
   }
 
   /**
-   * Asks the kernel for one.
+   * Creates a context in the kernel.
    *
-   * @param requests how many may be under way
-   * @throws DeviceException if this host refuses Linux AIO, or has promised all of it to others
+   * @param requests the maximum number of requests in flight
+   * @throws DeviceException if this host does not allow Linux AIO, or other programs have used up
+   *     its AIO capacity
    */
   AioContext(int requests) throws DeviceException {
     Arena arena = Arena.ofAuto();
@@ -65,7 +66,7 @@ final class AioContext {
     long result = kernel.call(Syscall.IO_SETUP, requests, place.address(), 0);
     checkTaken(result, "io_setup");
     this.id = place.get(LONG, 0);
-    try { // a container may allow one call and refuse another
+    try { // A container may allow one system call and deny another.
       checkTaken(kernel.call(Syscall.IO_SUBMIT, id, 0, 0), "io_submit");
       checkTaken(kernel.call(Syscall.IO_GETEVENTS, id, 0, 0), "io_getevents");
     } catch (DeviceException e) {
@@ -93,17 +94,18 @@ final class AioContext {
     }
   }
 
-  /** How many may be under way. */
+  /** Returns the maximum number of requests in flight. */
   int requests() {
     return requests;
   }
 
   /**
-   * Hands over requests.
+   * Submits requests.
    *
-   * @param with of the calling thread
-   * @param pointers the address of those of their control blocks
-   * @return how many were taken, or minus the errno, which is that of the first alone
+   * @param with the calling thread's system call helper
+   * @param pointers the address of an array of pointers to the control blocks
+   * @return the number of accepted requests, or the negated errno, which applies only to the first
+   *     request
    */
   long submit(Syscall with, int count, long pointers) {
     long taken = with.call(Syscall.IO_SUBMIT, id, count, pointers);
@@ -116,9 +118,9 @@ final class AioContext {
   /**
    * Waits for completions and delivers them together.
    *
-   * @param atLeast how many to wait for
-   * @param nanos for how long; 0 is for ever
-   * @return how many it has delivered, or minus the errno
+   * @param atLeast the number of completions to wait for
+   * @param nanos the timeout; 0 means no timeout
+   * @return the number of completions delivered, or the negated errno
    */
   int tell(int atLeast, long nanos, Listener listener) {
     hearing.lock();
@@ -148,14 +150,16 @@ final class AioContext {
   }
 
   /**
-   * Delivers the completions of all requests in flight, while no thread submits more.
+   * Delivers the completions of all requests in flight. No thread may submit more requests in the
+   * meantime.
    *
-   * @param nanos 0 is for ever; each completion is delivered at once then, as the next may never
-   *     come
-   * @return false if nothing has ended for so long
+   * @param nanos the timeout; with 0 there is no timeout, and each completion is delivered
+   *     immediately because the next may never arrive
+   * @return false if no request completed within the timeout
    */
   boolean tellAll(long nanos, Listener listener) {
-    hearing.lock(); // what is under way stays so until it is waited for
+    // The lock keeps other threads from fetching the completions for which this thread waits.
+    hearing.lock();
     try {
       while (underWay.get() > 0) {
         int told = tell(nanos > 0 ? underWay.get() : 1, nanos, listener);
@@ -170,7 +174,7 @@ final class AioContext {
     }
   }
 
-  /** Delivers the completions available now, unless another thread fetches them. */
+  /** Delivers the completions that are available now, unless another thread is fetching them. */
   void tellEnded(Listener listener) {
     if (hearing.tryLock()) {
       try {
@@ -183,21 +187,24 @@ final class AioContext {
     }
   }
 
-  /** Requests under way, roughly while others hand over or hear of ends. */
+  /**
+   * Returns the number of requests in flight. The value is approximate while other threads submit
+   * or complete requests.
+   */
   int underWay() {
     return underWay.get();
   }
 
-  /** Destroys the context and ends all waits for completions; nothing may be in flight. */
+  /** Destroys the context and ends all waits for completions. No request may be in flight. */
   void destroy() {
     long _ = new Syscall().call(Syscall.IO_DESTROY, id, 0, 0);
   }
 
   /**
-   * Small contexts of Linux AIO for threads that wait for the ends of their own requests: each has
-   * one for itself meanwhile.
+   * A pool of small Linux AIO contexts for threads that wait for the completion of their own
+   * requests. Each thread has exclusive use of a context while it waits.
    *
-   * <p>Threading: any thread.
+   * <p>Threading: thread-safe.
    */
   static final class OwnContexts {
     private final int requests;
@@ -213,20 +220,22 @@ final class AioContext {
     private boolean closed;
 
     /**
-     * @param requests how many each context may have under way
-     * @param most how many there may be; beyond them threads share that of all
+     * Creates an empty pool.
+     *
+     * @param requests the maximum number of requests in flight per context
+     * @param most the maximum number of contexts; further threads share the common context
      */
     OwnContexts(int requests, int most) {
       this.requests = requests;
       this.most = most;
     }
 
-    /** How many requests each context may have under way. */
+    /** Returns the maximum number of requests in flight per context. */
     int requests() {
       return requests;
     }
 
-    /** One with nothing under way; {@link #give} must follow. */
+    /** Takes an idle context, if one is available. It must be returned with {@link #give}. */
     synchronized Optional<AioContext> take() {
       AioContext used = idle.pollLast();
       if (used != null || made == most || closed) {
@@ -236,12 +245,12 @@ final class AioContext {
       try {
         return Optional.of(new AioContext(requests));
       } catch (DeviceException | OutOfMemoryError refused) {
-        made = most; // the host has no more, and is not asked each time
+        made = most; // The host has no more capacity, so do not try again each time.
         return Optional.empty();
       }
     }
 
-    /** Gives one back with nothing under way. */
+    /** Returns a context that has no requests in flight to the pool. */
     synchronized void give(AioContext context) {
       if (closed) {
         context.destroy();

@@ -11,25 +11,26 @@ import java.util.Arrays;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Direct buffers at addresses that are multiples of 4096, as direct I/O wants them, kept for reuse.
+ * A pool of direct buffers that are aligned to 4096 bytes, as direct I/O requires.
  *
- * <p>Sizes are powers of two from 4 KiB to 32 MiB. Buffers in use are not limited here (their users
- * know what they have in flight); the memory of idle ones is. What is released beyond that goes
- * back to the system at once, and only its addresses are left to the garbage collector: so code
- * that wrongly uses such a buffer still finds zeroes there, and never the data of others.
+ * <p>Sizes are powers of two from 4 KiB to 32 MiB. The pool limits the memory of idle buffers, but
+ * not of buffers in use, whose users limit their own requests in flight. Memory that is released
+ * above the limit is returned to the system immediately, and only its address range is left to the
+ * garbage collector. Code that wrongly uses such a buffer therefore finds zeroes, never another
+ * user's data.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 public final class AlignedBuffers {
-  /** Every buffer starts at a multiple of it. */
+  /** The alignment of every buffer's start address. */
   public static final int ALIGNMENT = 4096;
 
-  /** No buffer is larger. */
+  /** The maximum size of a buffer. */
   public static final int LARGEST = 32 << 20;
 
   private static final int SMALLEST_SHIFT = 12;
 
-  /** So many of the buffers released last are looked at for one that is released twice. */
+  /** The number of most recently released buffers that are checked to detect a double release. */
   private static final int COMPARED = 256;
 
   private static final AlignedBuffers SHARED = new AlignedBuffers(32L << 20);
@@ -39,7 +40,9 @@ public final class AlignedBuffers {
   private final SizeClass[] classes = new SizeClass[14];
 
   /**
-   * @param mostIdleBytes how much memory may wait for reuse
+   * Creates an empty pool.
+   *
+   * @param mostIdleBytes the maximum amount of memory kept for reuse
    */
   public AlignedBuffers(long mostIdleBytes) {
     this.mostIdleBytes = mostIdleBytes;
@@ -48,30 +51,30 @@ public final class AlignedBuffers {
     }
   }
 
-  /** The pool of this process, which keeps up to 32 MiB. */
+  /** Returns the process-wide pool, which keeps up to 32 MiB. */
   public static AlignedBuffers shared() {
     return SHARED;
   }
 
-  /** The memory that a buffer of so many bytes takes up. */
+  /** Returns the amount of memory that a buffer of the given length occupies. */
   public static int sizeFor(int bytes) {
     int blocks = Math.ceilDiv(bytes, ALIGNMENT);
     return ALIGNMENT * Math.max(1, Integer.highestOneBit(2 * blocks - 1));
   }
 
   /**
-   * A buffer with {@code bytes} remaining from position 0, big-endian. Its content is whatever its
-   * last user left in it.
+   * Returns a big-endian buffer with {@code bytes} remaining from position 0. It contains whatever
+   * its last user left in it.
    *
    * @param bytes from 1 to {@link #LARGEST}
    */
   public ByteBuffer acquire(int bytes) {
-    checkArgument(bytes > 0 && bytes <= LARGEST, "buffer of %s bytes", bytes);
+    checkArgument(bytes > 0 && bytes <= LARGEST, "invalid size for a buffer of %s bytes", bytes);
     SizeClass sizeClass = classOf(bytes);
     ByteBuffer buffer = sizeClass.pop();
     if (buffer == null) {
       if (idleBytes.get() > mostIdleBytes / 2) {
-        trim(); // another size is wanted than those that are idle
+        trim(); // The idle buffers do not have the size that is in demand.
       }
       int size = sizeClass.bytes;
       buffer = ByteBuffer.allocateDirect(size + ALIGNMENT).alignedSlice(ALIGNMENT).slice(0, size);
@@ -82,8 +85,8 @@ public final class AlignedBuffers {
   }
 
   /**
-   * Gives back a buffer from {@link #acquire}: that object itself, no slice or duplicate, once, and
-   * with no I/O on it any more.
+   * Returns a buffer from {@link #acquire} to the pool. The argument must be the original object
+   * rather than a slice or duplicate, must be released only once, and must have no I/O in flight.
    */
   public void release(ByteBuffer buffer) {
     int bytes = buffer.capacity();
@@ -106,7 +109,7 @@ public final class AlignedBuffers {
     }
   }
 
-  /** Lets go of idle buffers that nobody has needed since the last time. */
+  /** Frees the idle buffers that have not been needed since the previous call. */
   private void trim() {
     for (SizeClass sizeClass : classes) {
       for (int left = sizeClass.spare(); left > 0; left--) {
@@ -119,12 +122,15 @@ public final class AlignedBuffers {
     }
   }
 
-  /** Where the system refuses, as for locked memory, it comes back when the buffer is collected. */
+  /**
+   * Returns a buffer's memory to the system. If the system refuses, as it does for locked memory,
+   * the memory is freed when the buffer is garbage collected.
+   */
   private static void discard(ByteBuffer buffer) {
     int _ = Libc.discardMemory(MemorySegment.ofBuffer(buffer.clear()));
   }
 
-  /** Memory that waits for reuse. */
+  /** Returns the amount of memory that is kept for reuse. */
   public long idleBytes() {
     return idleBytes.get();
   }
@@ -134,7 +140,10 @@ public final class AlignedBuffers {
     return classes[Math.max(0, shift - SMALLEST_SHIFT)];
   }
 
-  /** Idle buffers of one size, the one used last on top, since its memory is warm. */
+  /**
+   * A stack of idle buffers of one size. The most recently used buffer is on top, because its
+   * memory is still cached.
+   */
   private static final class SizeClass {
     private final int bytes;
 
@@ -144,7 +153,7 @@ public final class AlignedBuffers {
     @GuardedBy("this")
     private int count;
 
-    /** The fewest there were since {@link #spare} was asked. */
+    /** The lowest number of idle buffers since {@link #spare} was last called. */
     @GuardedBy("this")
     private int fewest;
 
@@ -152,7 +161,7 @@ public final class AlignedBuffers {
       this.bytes = bytes;
     }
 
-    /** How many were idle all the time since this was asked before. */
+    /** Returns the number of buffers that have stayed idle since this method was last called. */
     private synchronized int spare() {
       int spare = fewest;
       fewest = count;
@@ -169,7 +178,7 @@ public final class AlignedBuffers {
       return top;
     }
 
-    @SuppressWarnings("ReferenceEquality") // equal content is no matter here
+    @SuppressWarnings("ReferenceEquality") // The check compares identity, not content.
     private synchronized void push(ByteBuffer buffer) {
       boolean twice = false;
       for (int i = Math.max(0, count - COMPARED); i < count; i++) {

@@ -5,18 +5,21 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * Where the storage below a device is in use, and how to change that: the part in which files and
- * block devices differ. Results are those of {@link Libc}; EOPNOTSUPP means that only writing would
- * do.
+ * The operations that query and change which parts of a device's underlying storage are allocated.
+ * Files and block devices implement them differently. Results follow the conventions of {@link
+ * Libc}, and EOPNOTSUPP means that the range can only be zeroed by writing.
  */
 interface Allocation {
 
-  /** Features besides {@link DeviceFeature#READ_ONLY} and {@link DeviceFeature#SHARED_FLUSH}. */
+  /**
+   * Returns the supported features other than {@link DeviceFeature#READ_ONLY} and {@link
+   * DeviceFeature#SHARED_FLUSH}.
+   */
   Set<DeviceFeature> features();
 
   int discard(int fd, long offset, long length) throws DeviceException;
 
-  /** Makes the range read as zeroes by other means than sending zeroes. */
+  /** Makes the range read as zeroes without transferring zeroes. */
   int zero(int fd, long offset, long length, Set<WriteOption> options) throws DeviceException;
 
   List<Extent> extents(int fd, long offset, long length) throws DeviceException;

@@ -1,47 +1,52 @@
 package io.mirrorctl.core.block;
 
 /**
- * Transfers that are handed to the storage together: each is added by {@link BlockDevice#start},
- * and begins when {@link #submit} is called. Those of one batch may be for devices of any kind.
+ * A group of transfers that are submitted to the storage together. Each transfer is added with
+ * {@link BlockDevice#start}, and begins when {@link #submit} is called. One batch may contain
+ * transfers for devices of any kind.
  *
- * <p>Threading: one thread at a time fills and submits it. Transfers end on any thread, see {@link
- * Transfer#ended}.
+ * <p>Threading: one thread at a time fills and submits a batch. Transfers complete on any thread;
+ * see {@link Transfer#ended}.
  */
 public interface Batch {
 
-  /** An empty batch for devices that need nothing of the kernel's: not for files. */
+  /**
+   * Returns an empty batch for devices that do not need kernel AIO. It cannot be used for files.
+   */
   static Batch withoutFiles() {
     return new PlainBatch();
   }
 
-  /** Whether another transfer can be added now. */
+  /** Returns whether another transfer can be added now. */
   boolean hasRoom();
 
   /**
-   * For devices that keep what they were given to start: has it begun by the next {@link #submit},
-   * once, however often the same is handed in until then.
+   * Registers an action that the next {@link #submit} runs, for devices that queue their started
+   * transfers themselves. The action runs once, however often it is registered before then.
    *
-   * @param begin must neither block nor throw
+   * @param begin the action, which must neither block nor throw
    */
   void onSubmit(Runnable begin);
 
-  /** Lets all begin that were added. The batch is empty then, and may be filled again. */
+  /** Starts all transfers that were added. The batch is then empty and may be filled again. */
   void submit();
 
   /**
-   * The same for a thread that has nothing to do until they have ended: if they end soon, it
-   * delivers their completions itself, and returns then.
+   * Like {@link #submit}, for a thread that has nothing to do until the transfers complete. If they
+   * complete soon, the calling thread delivers their completions before it returns.
    */
   default void submitAndTell() {
     submit();
   }
 
   /**
-   * The same for a thread that keeps many in flight: it delivers some completions now, and the
-   * others when it calls this again. If none comes in time, another thread delivers them.
+   * Like {@link #submit}, for a thread that keeps many transfers in flight. The thread delivers
+   * some completions now, and the others when it calls this method again. If no completion arrives
+   * in time, another thread delivers them.
    *
-   * @param nanos how long it waits for one
-   * @return whether it has to call this again, as no other thread delivers the rest
+   * @param nanos how long to wait for a completion
+   * @return whether the caller must call this method again, because no other thread delivers the
+   *     remaining completions
    */
   default boolean submitAndTellSome(long nanos) {
     submit();

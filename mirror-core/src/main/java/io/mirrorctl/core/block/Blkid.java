@@ -15,18 +15,21 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The library by which Linux's tools identify what is on a disk, {@code libblkid.so.1} of
- * util-linux, where the host has it.
+ * A binding to {@code libblkid.so.1} from util-linux, the library that Linux tools use to identify
+ * the contents of a disk. It is used if the host has it.
  *
- * <p>Threading: any thread; each call has a probe of its own.
+ * <p>Threading: thread-safe; each call uses its own probe.
  */
-@SuppressWarnings("restricted") // calling C is what this class is for
+@SuppressWarnings("restricted") // This class exists to call native functions.
 final class Blkid {
   private static final System.Logger LOG = System.getLogger(Blkid.class.getName());
   private static final String LIBRARY = "libblkid.so.1";
   private static final int MOST_SIGNATURES = 64;
 
-  /** Follows the name of a partition table, as a file system may have the same name. */
+  /**
+   * The suffix of a partition table's name, which distinguishes it from a file system with the same
+   * name.
+   */
   static final String PARTITIONS = " partition table";
 
   private static final int SUPERBLOCK_TYPE = 1 << 5;
@@ -87,14 +90,15 @@ final class Blkid {
     }
   }
 
-  /** The library, if it is there and has all that is called here. */
+  /** Returns the library, if it is installed and provides all required functions. */
   static Optional<Blkid> installed() {
     return INSTALLED;
   }
 
   /**
-   * What the library calls that which it finds in a file: names of file systems, volumes, RAIDs and
-   * partition tables, as {@code wipefs} lists them. If it fails half-way, what it found until then.
+   * Returns the library's names for the signatures in a file: file systems, volumes, RAID members
+   * and partition tables, as {@code wipefs} lists them. If probing fails partway, returns the
+   * signatures found so far.
    */
   List<String> types(int fd) {
     var types = new ArrayList<String>();
@@ -121,7 +125,9 @@ final class Blkid {
     }
   }
 
-  /** Empty if the last signature has no such value. */
+  /**
+   * Returns a property of the last signature found, or an empty string if it has no such property.
+   */
   private String value(MemorySegment probe, String name) throws Throwable {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment text = arena.allocate(POINTER);

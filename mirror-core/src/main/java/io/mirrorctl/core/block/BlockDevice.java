@@ -8,109 +8,117 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A device of fixed size that is read and written in blocks: a member disk, or a whole array seen
- * by its clients.
+ * A fixed-size device that is read and written in blocks: either a member disk, or a whole array as
+ * its clients see it.
  *
- * <p>Units: offsets and lengths are bytes. A request must lie inside the device and be a multiple
- * of {@link BlockSizes#minimum()}, else {@link DeviceException} of kind {@link IoFailure#INVALID};
- * the device is unchanged then.
+ * <p>Units: offsets and lengths are in bytes. A request must be within the device and aligned to
+ * {@link BlockSizes#minimum()}. Otherwise it fails with a {@link DeviceException} of kind {@link
+ * IoFailure#INVALID} and leaves the device unchanged.
  *
- * <p>Threading: every method may be called from any number of threads at once. Calls block. A
- * thread that is interrupted before its request was submitted gets {@link
- * java.io.InterruptedIOException} and nothing was written; once submitted, a request runs to its
- * end whatever the interrupt status.
+ * <p>Threading: any number of threads may call any method concurrently. Calls block. A thread that
+ * is interrupted before its request is submitted gets {@link java.io.InterruptedIOException}, and
+ * nothing is written. Once submitted, a request runs to completion regardless of the interrupt
+ * status.
  *
- * <p>Ordering: requests in flight at the same time may take effect in any order. A write is
- * readable when it returns and survives a power cut after a {@link #flush} that started later, or
- * at once with {@link WriteOption#DURABLE}.
+ * <p>Ordering: concurrent requests may take effect in any order. A write is readable as soon as it
+ * returns. It survives a power failure after a {@link #flush} that started later, or immediately
+ * with {@link WriteOption#DURABLE}.
  *
- * <p>Failure: {@link DeviceException} says what kind of error it was. After a failed flush nothing
- * written since the last good one may be taken as durable.
+ * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, nothing
+ * written since the last successful flush may be assumed to be durable.
  */
 public interface BlockDevice extends Closeable {
 
-  /** A name for people: a path or a URL. */
+  /** Returns a human-readable name: a path or a URL. */
   String name();
 
-  /** The size in bytes, a multiple of {@link BlockSizes#minimum()}. */
+  /** Returns the size in bytes, which is a multiple of {@link BlockSizes#minimum()}. */
   long sizeBytes();
 
   /**
-   * Looks at the storage again, which may have grown since it was opened, and returns {@link
-   * #sizeBytes} as it is from then on. Never makes a device smaller.
+   * Rereads the size of the storage, which may have grown since it was opened, and returns the new
+   * value of {@link #sizeBytes}. Never shrinks the device.
    */
   default long remeasure() throws IOException {
     return sizeBytes();
   }
 
-  /** The request sizes this device takes. */
+  /** Returns the request sizes that this device accepts. */
   BlockSizes blockSizes();
 
-  /** What this device can do beyond reading, writing and flushing. */
+  /** Returns the capabilities of this device beyond reading, writing and flushing. */
   Set<DeviceFeature> features();
 
   /**
-   * Fills the remaining bytes of {@code into} from {@code offset}; the position ends at the limit.
+   * Fills the remaining bytes of {@code into} with data starting at {@code offset}, and advances
+   * the buffer's position to its limit.
    */
   void read(long offset, ByteBuffer into) throws IOException;
 
   /**
-   * Writes the remaining bytes of {@code from} at {@code offset}; the position ends at the limit.
+   * Writes the remaining bytes of {@code from} at {@code offset}, and advances the buffer's
+   * position to its limit.
    */
   void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException;
 
-  /** The same without options: durable after the next {@link #flush}. */
+  /**
+   * Writes like {@link #write(long, ByteBuffer, Set)} without options. The data is durable after
+   * the next {@link #flush}.
+   */
   default void write(long offset, ByteBuffer from) throws IOException {
     write(offset, from, WriteOption.NONE);
   }
 
   /**
-   * Adds a transfer of the remaining bytes of a buffer to a batch, without waiting for anything.
+   * Adds a transfer of a buffer's remaining bytes to a batch, without blocking.
    *
-   * @param transfer hears what came of it, unless this returns false
-   * @return false, and nothing has happened, if this device has no such way, if it would have to
-   *     wait, or if the request is not right: {@link #read} and {@link #write} do it, or say why
-   *     not
+   * @param transfer notified of the outcome, unless this method returns false
+   * @return false, with nothing done, if this device does not support asynchronous transfers, if it
+   *     would have to block, or if the request is invalid; {@link #read} or {@link #write} then
+   *     performs the request or reports the error
    */
   default boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     return false;
   }
 
   /**
-   * Changes a range by what it holds, while nobody else writes there: for every other user of the
-   * device, the reading and the writing are one.
+   * Performs an atomic read-modify-write of a range. No other write to the range runs in between,
+   * so all other users of the device see the read and the write as one operation.
    *
    * @param length at most half of {@link BlockSizes#maximum}
    * @param options {@link WriteOption#DURABLE} or none
-   * @return whether it was written
-   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if this device has no such way
+   * @return whether the range was written
+   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if this device does not support
+   *     the operation
    */
   default boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {
     throw new DeviceException(
-        IoFailure.NOT_SUPPORTED, name() + " cannot change a range by what it holds");
+        IoFailure.NOT_SUPPORTED, name() + " does not support atomic read-modify-write");
   }
 
   /**
-   * Writes the remaining bytes of {@code from} at {@code offset} so that all of them are there from
-   * then on, or none: for every reader, and after any crash. They are durable when this returns.
+   * Writes the remaining bytes of {@code from} at {@code offset} atomically. Every reader sees
+   * either all of the new data or none of it, even after a crash. The data is durable when this
+   * method returns.
    *
-   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} without {@link
-   *     DeviceFeature#ATOMIC_WRITES}, {@link IoFailure#INVALID} if these are too many bytes
+   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if the device lacks {@link
+   *     DeviceFeature#ATOMIC_WRITES}, or {@link IoFailure#INVALID} if the write is too long
    */
   default void writeAtomically(long offset, ByteBuffer from) throws IOException {
     throw new DeviceException(IoFailure.NOT_SUPPORTED, name() + " has no atomic writes");
   }
 
-  /** What {@link #update} does to a range. */
+  /** The modification that {@link #update} applies to a range. */
   @FunctionalInterface
   interface Update {
     /**
-     * Puts what the range is to hold in place of what it holds. Asked once; others wait for it.
+     * Replaces the range's current contents with its new contents. Called once, while other users
+     * of the range wait.
      *
-     * @param held all of the range, from position 0 to the limit; where they are afterwards does
-     *     not matter
-     * @return false if nothing is to be written
+     * @param held the whole range, from position 0 to the limit; the position and limit after the
+     *     call are ignored
+     * @return false if nothing should be written
      */
     boolean apply(ByteBuffer held) throws IOException;
   }
@@ -119,30 +127,32 @@ public interface BlockDevice extends Closeable {
   void flush() throws IOException;
 
   /**
-   * How often writes that were answered and not flushed may have been lost; never falls. A failed
-   * flush reports a loss to one user; {@link LostWrites} reports it to each.
+   * Returns how many times acknowledged but unflushed writes may have been lost. The count never
+   * decreases. A failed flush reports a loss to only one user, whereas {@link LostWrites} reports
+   * it to every user.
    */
   default long losses() {
     return 0;
   }
 
-  /** On which of its ranges this node has to wait for others. */
+  /** Returns the ranges of this device for which this node has to wait for other nodes. */
   default SharedRanges ranges() {
     return SharedRanges.NONE;
   }
 
   /**
-   * Adds a flush to a batch, as {@link #start} does with reads and writes.
+   * Adds a flush to a batch, as {@link #start} does for reads and writes.
    *
-   * @param flush made by {@link Transfer#flush}
+   * @param flush a transfer created by {@link Transfer#flush}
    */
   default boolean startFlush(Batch batch, Transfer flush) {
     return false;
   }
 
   /**
-   * Notifies the device that the range holds nothing of value. What it reads as afterwards is
-   * zeroes if the device has {@link DeviceFeature#DISCARD_ZEROES}, else undefined.
+   * Notifies the device that the data in a range is no longer needed. Afterwards the range reads as
+   * zeroes if the device has {@link DeviceFeature#DISCARD_ZEROES}; otherwise its contents are
+   * undefined.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException;
 
@@ -150,16 +160,18 @@ public interface BlockDevice extends Closeable {
   void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException;
 
   /**
-   * How the range is allocated: adjoining extents that begin at {@code offset} and cover at least
-   * one byte and at most {@code length} bytes. A device that does not know says that all is data.
+   * Returns the allocation status of a range, as adjacent extents that begin at {@code offset} and
+   * cover at least one byte and at most {@code length} bytes. A device without this information
+   * reports the whole range as data.
    */
   default List<Extent> extents(long offset, long length) throws IOException {
     return List.of(new Extent(length, false, false));
   }
 
   /**
-   * What is known to be wrong with the device without asking it, for people: that it is gone, or
-   * that there is no connection. Neither waits nor wakes a disk that sleeps.
+   * Returns a human-readable description of any known fault of the device, for example that it was
+   * removed or is disconnected. Does not access the device, so it neither blocks nor wakes a
+   * sleeping disk.
    */
   default Optional<String> trouble() {
     return Optional.empty();
@@ -177,16 +189,16 @@ public interface BlockDevice extends Closeable {
     return Optional.empty();
   }
 
-  /** Releases the device; requests that come later fail with kind {@link IoFailure#CLOSED}. */
+  /** Releases the device. Later requests fail with kind {@link IoFailure#CLOSED}. */
   @Override
   void close() throws IOException;
 
   /**
-   * A run of bytes with one allocation state, as NBD's {@code base:allocation} reports it.
+   * A range of bytes with a single allocation state, as reported by NBD's {@code base:allocation}.
    *
-   * @param length bytes
+   * @param length the length in bytes
    * @param hole true if no storage is allocated
-   * @param zero true if the run is known to read as zeroes
+   * @param zero true if the range is known to read as zeroes
    */
   record Extent(long length, boolean hole, boolean zero) {}
 }

@@ -3,11 +3,11 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * Request sizes a device takes, in bytes; the terms are those of the NBD protocol.
+ * The request sizes that a device accepts, in bytes. The terms are those of the NBD protocol.
  *
- * @param minimum every offset and length is a multiple of it; a power of two
- * @param preferred requests that are multiples of it run best; a power of two
- * @param maximum no read or write request is longer
+ * @param minimum the alignment of every offset and length; a power of two
+ * @param preferred the size whose multiples perform best; a power of two
+ * @param maximum the maximum length of a read or write request
  */
 public record BlockSizes(int minimum, int preferred, int maximum) {
 

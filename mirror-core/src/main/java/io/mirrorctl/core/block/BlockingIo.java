@@ -6,14 +6,15 @@ import java.nio.ByteBuffer;
 import java.util.function.LongSupplier;
 
 /**
- * Reads, writes and flushes an open file by system calls, and returns when all is done. A transfer
- * that the kernel cuts short goes on from there, so a request is done whole or fails. The buffer's
- * position does not change.
+ * Synchronous reads, writes and flushes of an open file, using blocking system calls. A short
+ * transfer is resumed where it stopped, so a request either completes fully or fails. The buffer's
+ * position is not changed.
  *
- * <p>Threading: any thread. The caller has checked the request, and keeps the descriptor open.
+ * <p>Threading: thread-safe. The caller must have validated the request, and must keep the
+ * descriptor open.
  */
 final class BlockingIo {
-  /** Copies for unaligned buffers, and written zeroes, go by pieces of this size. */
+  /** The size of the pieces in which unaligned buffers are copied and zeroes are written. */
   private static final int PIECE = 1 << 20;
 
   private static final MemorySegment ZEROES =
@@ -23,7 +24,7 @@ final class BlockingIo {
   private final OpenFile file;
   private final LongSupplier sizeBytes;
 
-  /** Whether RWF_DSYNC serves here, as far as is known. */
+  /** Whether RWF_DSYNC works for this file, as far as is known. */
   private volatile boolean durableWrites;
 
   private final Object syncing = new Object();
@@ -32,7 +33,9 @@ final class BlockingIo {
   private DeviceException failedSync;
 
   /**
-   * @param sizeBytes of the device, as far as is known
+   * Creates an instance for an open file.
+   *
+   * @param sizeBytes supplies the last known size of the device
    */
   BlockingIo(String name, OpenFile file, LongSupplier sizeBytes) {
     this.name = name;
@@ -41,7 +44,7 @@ final class BlockingIo {
     this.durableWrites = file.durableWrites();
   }
 
-  /** Whether a write can be durable without a flush of its own, as far as is known. */
+  /** Returns whether a write can be made durable without a separate flush, as far as is known. */
   boolean hasDurableWrites() {
     return durableWrites;
   }
@@ -62,7 +65,7 @@ final class BlockingIo {
     }
   }
 
-  /** Sends zeroes, where the storage has no other way to them. */
+  /** Writes explicit zeroes, for storage that has no other way to zero a range. */
   void writeZeroes(int fd, long offset, long length) throws DeviceException {
     for (long done = 0; done < length; done += PIECE) {
       long piece = Math.min(PIECE, length - done);
@@ -71,8 +74,9 @@ final class BlockingIo {
   }
 
   /**
-   * In the page cache, one failed fdatasync is all that is ever said about a lost write, and to one
-   * caller only. So it is called by one thread at a time there, and its failure is kept.
+   * Flushes the file. With the page cache, the kernel reports a lost write through only one failed
+   * fdatasync, to only one caller. Flushes of a cached file are therefore serialized, and a failure
+   * is remembered.
    */
   void sync(int fd) throws DeviceException {
     if (file.direct()) {
@@ -144,7 +148,7 @@ final class BlockingIo {
               ? Libc.pwriteDurably(fd, rest, offset + done)
               : Libc.pwrite(fd, rest, offset + done);
       if (byFlag && (Errno.EOPNOTSUPP.is(count) || Errno.ENOSYS.is(count))) {
-        durableWrites = false; // an old kernel, or a sandbox that does not know the call
+        durableWrites = false; // The kernel is old, or a sandbox does not support the call.
         byFlag = false;
         continue;
       }
@@ -183,7 +187,10 @@ final class BlockingIo {
     }
   }
 
-  /** A short transfer goes on at a whole unit: elsewhere direct I/O would refuse. */
+  /**
+   * Rounds a short transfer down to a whole unit, because direct I/O cannot resume at an unaligned
+   * offset.
+   */
   private long wholeUnits(long count, long wanted) {
     return count == wanted ? count : count - count % file.minimum();
   }

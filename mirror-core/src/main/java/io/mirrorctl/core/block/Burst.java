@@ -5,8 +5,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Completions of transfers that are delivered together, by one thread: what each of them would do
- * for all, like sending replies, is done once after the last.
+ * A group of transfer completions that one thread delivers together. Work that the completions have
+ * in common, such as sending replies, is deferred and done once after the last completion.
  */
 public final class Burst {
   private static final System.Logger LOG = System.getLogger(Burst.class.getName());
@@ -17,7 +17,7 @@ public final class Burst {
 
   private Burst() {}
 
-  /** Runs the code that delivers completions, and then what was deferred meanwhile. */
+  /** Runs the code that delivers completions, and then the tasks that it deferred. */
   public static void of(Runnable ends) {
     Burst burst = OF_THREAD.get();
     burst.telling = true;
@@ -31,27 +31,31 @@ public final class Burst {
 
   private void runPutOff() {
     while (!putOff.isEmpty()) {
-      Runnable task = putOff.removeFirst(); // of a few
+      Runnable task = putOff.removeFirst(); // The list is short.
       try {
         task.run();
-      } catch (RuntimeException | Error e) { // the thread has other completions to deliver
-        report("behind the ends of requests", e);
+      } catch (RuntimeException | Error e) { // The thread has other completions to deliver.
+        report("a deferred task failed after requests completed", e);
       }
     }
   }
 
-  /** Logs what went wrong with one end; throws nothing, as without memory that may fail, too. */
+  /**
+   * Logs a failure in the handling of one completion. Never throws, although logging itself may
+   * fail when memory is exhausted.
+   */
   static void report(String what, Throwable failure) {
     try {
       LOG.log(Level.ERROR, what, failure);
     } catch (RuntimeException | Error untold) {
-      // the other ends count more
+      // Delivering the other completions is more important.
     }
   }
 
   /**
-   * Runs the task once when the last completion of the current burst has been delivered, however
-   * often it is handed in; at once where there is no burst. It must neither block nor throw.
+   * Runs a task once after the last completion of the current burst has been delivered, however
+   * often the task is registered. Outside a burst, runs the task immediately. The task must neither
+   * block nor throw.
    */
   public static void afterwards(Runnable task) {
     Burst burst = OF_THREAD.get();

@@ -4,14 +4,15 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * Shows whether a client still counts on the requests that it has sent through one connection. A
- * request can wait for others in the same place; if the client has given the connection up
- * meanwhile, it may have sent the request again through another, and newer ones after it.
+ * A check of whether a client still expects the requests that it sent through one connection to be
+ * executed. A request can be delayed by overlapping requests. If the client has abandoned the
+ * connection in the meantime, it may already have resent the request through another connection,
+ * followed by newer requests.
  *
- * <p>An array asks for each change that a thread makes {@linkplain #run for} a client, once the
- * change has its range and waits for nobody any more: from then on newer changes wait for it. A
- * long range of zeroes is changed, and asked for, in pieces. For what is started, {@link
- * Transfer#mayBegin} is the same question.
+ * <p>An array checks the lease for each write that a thread {@linkplain #run executes} for a
+ * client, once the write has locked its range and waits for nothing else. From then on, newer
+ * writes wait for that write. A long range of zeroes is written and checked in pieces. For
+ * asynchronous transfers, {@link Transfer#mayBegin} performs the same check.
  */
 public final class ClientLease {
   private static final ScopedValue<ClientLease> CURRENT = ScopedValue.newInstance();
@@ -19,37 +20,45 @@ public final class ClientLease {
   private final BooleanSupplier valid;
 
   /**
-   * @param valid asked with a range held: must neither wait nor throw
+   * Creates a lease.
+   *
+   * @param valid returns whether the lease is still valid; it is called with a range locked, and
+   *     must neither block nor throw
    */
   public ClientLease(BooleanSupplier valid) {
     this.valid = valid;
   }
 
-  /** What is done for a client. */
+  /** An operation that is executed for a client. */
   @FunctionalInterface
   public interface Request<T> {
     T run() throws IOException;
   }
 
-  /** A change came too late, and has no effect. */
+  /** Signals that a write was not executed because its client had abandoned the connection. */
   public static final class OverException extends DeviceException {
     private static final long serialVersionUID = 1L;
 
     private OverException() {
-      super(IoFailure.CLOSED, "the client has given up the connection by which this change came");
+      super(
+          IoFailure.CLOSED,
+          "the client has abandoned the connection over which this write arrived");
     }
   }
 
   /**
    * Runs a request on the calling thread.
    *
-   * @throws OverException if it was to change something when the lease was over
+   * @throws OverException if the request tried to modify data after the lease had expired
    */
   public <T> T run(Request<T> request) throws IOException {
     return ScopedValue.where(CURRENT, this).call(request::run);
   }
 
-  /** Throws if the calling thread changes something for a client that does not count on it. */
+  /**
+   * Throws if the calling thread is executing a request for a client that has abandoned its
+   * connection.
+   */
   public static void check() throws OverException {
     if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean()) {
       throw new OverException();

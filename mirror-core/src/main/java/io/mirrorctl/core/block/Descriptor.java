@@ -6,10 +6,11 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * An open file descriptor that is closed only when no system call uses it any more. A descriptor
- * closed earlier could be given to another file at once, and a late write would land there.
+ * An open file descriptor that is closed only when no system call is using it. If it were closed
+ * earlier, its number could immediately be reused for another file, and a late write would go to
+ * that file.
  *
- * <p>Threading: safe from any thread. A call stands between {@link #enter} and {@link #leave},
+ * <p>Threading: thread-safe. Each system call is enclosed in {@link #enter} and {@link #leave},
  * which cost one atomic addition each.
  */
 class Descriptor {
@@ -18,13 +19,13 @@ class Descriptor {
   private final int number;
   private final String name;
 
-  /** Calls in flight, and the sign bit once close was asked for. */
+  /** The number of calls in flight, with the sign bit set once a close has been requested. */
   private final AtomicLong users = new AtomicLong();
 
-  /** Down once close was asked for and no call is in flight. */
+  /** Released once a close has been requested and no call is in flight. */
   private final CountDownLatch unused = new CountDownLatch(1);
 
-  /** Nobody waits any more for the last call, which closes then. */
+  /** Whether the closing thread has stopped waiting, so that the last call must close the file. */
   private volatile boolean left;
 
   @GuardedBy("this")
@@ -36,7 +37,7 @@ class Descriptor {
   }
 
   /**
-   * The descriptor, for one system call.
+   * Returns the descriptor for use in one system call.
    *
    * @throws DeviceException of kind {@link IoFailure#CLOSED} after {@link #close}
    */
@@ -47,7 +48,10 @@ class Descriptor {
     return number;
   }
 
-  /** The same; -1 after {@link #close}, and no {@link #leave} follows then. */
+  /**
+   * Like {@link #enter}, but returns -1 after {@link #close}, in which case {@link #leave} must not
+   * be called.
+   */
   int tryEnter() {
     if (users.incrementAndGet() < 0) {
       leave();
@@ -57,9 +61,9 @@ class Descriptor {
   }
 
   /**
-   * The call has ended. The thread that waits in {@link #close} closes the file, not the last
-   * caller. That caller may be the thread that delivers all completions, and a dying disk can block
-   * the closing thread for long.
+   * Records the end of a system call. The thread that waits in {@link #close} closes the file,
+   * rather than the last caller. That caller may be the thread that delivers all completions, and a
+   * failing disk can block the closing thread for a long time.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {
@@ -71,10 +75,11 @@ class Descriptor {
   }
 
   /**
-   * Refuses further calls, waits for those in flight, then drops all locks and closes. A second
-   * close only waits.
+   * Rejects further calls, waits for the calls in flight, and then releases all locks and closes
+   * the file. A second close only waits.
    *
-   * @throws InterruptedIOException if interrupted in the wait; the last call in flight then closes
+   * @throws InterruptedIOException if interrupted while waiting; the last call in flight then
+   *     closes the file
    */
   void close() throws InterruptedIOException {
     if (users.getAndUpdate(count -> count | CLOSED) == 0) {
@@ -87,7 +92,8 @@ class Descriptor {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       left = true;
-      if (unused.getCount() != 0) { // asked in this order, or neither might close
+      if (unused.getCount()
+          != 0) { // Check this after setting the flag, or neither thread might close the file.
         throw new InterruptedIOException(
             "interrupted while requests of " + name + " are in flight; the last one will close it");
       }
@@ -102,11 +108,11 @@ class Descriptor {
     }
   }
 
-  /** Drops all locks and closes the file. */
+  /** Releases all locks and closes the file. */
   void close(int file) {
-    // by hand, since a child process that is being started may share the file for a moment
+    // Unlock explicitly, because a child process that is being started may briefly share the file.
     Libc.setLock(file, Libc.LOCK_NONE, 0, 0);
-    // an error of close would concern unflushed writes: promised to nobody
+    // An error from close would concern only unflushed writes, whose durability was never promised.
     Libc.close(file);
   }
 }

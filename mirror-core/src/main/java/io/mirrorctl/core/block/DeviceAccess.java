@@ -3,32 +3,38 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * How a file or block device is to be opened, and which other users may have it meanwhile.
+ * The mode in which a file or block device is opened, which determines who else may use it at the
+ * same time.
  *
- * <p>A claim is known to every program that uses this class on the same host, in the same process
- * or another, by whatever path the file is reached; on network file systems with locks also on
- * other hosts. It ends when the device is closed or its process dies, and never because some other
- * descriptor of the file is closed. Block devices are claimed through their device node: a second
- * node of the same device (in a container's own {@code /dev}) is seen only by exclusive claims.
+ * <p>A claim is visible to every program on the same host that uses this class, in any process and
+ * through any path to the file. On network file systems with locking, it is also visible on other
+ * hosts. A claim ends when the device is closed or its process dies, but never because another
+ * descriptor of the file is closed. Block devices are claimed through their device node, so only
+ * exclusive claims are effective across different nodes of the same device, such as a node in a
+ * container's own {@code /dev}.
  *
- * <p>QEMU programs that write to an image are seen as well, and see a claimed file as in use.
+ * <p>QEMU programs that write to an image are detected too, and they see a claimed file as being in
+ * use.
  */
 public sealed interface DeviceAccess {
 
-  /** Only for looking: claims nothing, disturbs nobody, may see data that others change. */
+  /**
+   * Read-only access. It claims nothing and does not affect other users, but may see data that they
+   * are changing.
+   */
   record ReadOnly() implements DeviceAccess {}
 
   /**
-   * For reading and writing by this user alone. Refused with {@link IoFailure#BUSY} while anybody
-   * holds a claim; a block device also while it is mounted, swapped to, or part of something else.
+   * Exclusive read-write access. It is refused with {@link IoFailure#BUSY} while any other claim is
+   * held, or while a block device is mounted, used for swap, or part of another device.
    */
   record Exclusive() implements DeviceAccess {}
 
   /**
-   * For reading and writing together with the other nodes of one cluster, and with nobody else.
+   * Read-write access that is shared only with the other nodes of one cluster.
    *
-   * @param cluster names the cluster and the array; holders of equal names may share, every other
-   *     claim is refused with {@link IoFailure#BUSY}
+   * @param cluster identifies the cluster and the array; users with the same name may share the
+   *     device, and every other claim is refused with {@link IoFailure#BUSY}
    */
   record SharedBy(String cluster) implements DeviceAccess {
     public SharedBy {

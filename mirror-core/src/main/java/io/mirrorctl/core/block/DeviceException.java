@@ -6,7 +6,7 @@ import java.io.IOException;
 public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
-  /** The end of {@link BlockDevice#trouble} for a block device that has been unplugged. */
+  /** The suffix of {@link BlockDevice#trouble} for a block device that has been unplugged. */
   public static final String UNPLUGGED = " was removed from this host";
 
   private final IoFailure failure;
@@ -15,8 +15,10 @@ public class DeviceException extends IOException {
   private final int errno;
 
   /**
-   * @param failure what kind of error
-   * @param message names the device, the place and the cause
+   * Creates an exception.
+   *
+   * @param failure the kind of error
+   * @param message a message that names the device, the location and the cause
    */
   public DeviceException(IoFailure failure, String message) {
     this(failure, message, 0);
@@ -34,7 +36,7 @@ public class DeviceException extends IOException {
     this.errno = cause instanceof DeviceException d && d.failure == failure ? d.errno : 0;
   }
 
-  /** The kind of this error. */
+  /** Returns the kind of this error. */
   public IoFailure failure() {
     return failure;
   }
@@ -49,7 +51,7 @@ public class DeviceException extends IOException {
     return Errno.EROFS.is(-errno);
   }
 
-  /** The kind of any I/O error; {@link IoFailure#OTHER} where it is not known. */
+  /** Returns the kind of any I/O error, or {@link IoFailure#OTHER} if it is unknown. */
   public static IoFailure kindOf(IOException e) {
     return e instanceof DeviceException d ? d.failure() : IoFailure.OTHER;
   }

@@ -12,10 +12,11 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * A block device's allocation. To punch a hole there is to zero by a command of the device that may
- * unmap, and fails where there is none. To zero a range keeps it mapped, and where the device has
- * no command for it the kernel writes the zeroes; for a node with a lease that goes by steps. A
- * discard punches a hole: after the device's own discard it might read as anything.
+ * The space allocation of a block device. Punching a hole zeroes the range with a device command
+ * that may unmap it, and fails if the device has no such command. Zeroing a range keeps it mapped,
+ * and the kernel writes the zeroes if the device has no command for that. A node with a lease
+ * zeroes in steps. A discard punches a hole, because the contents of a range are undefined after
+ * the device's own discard command.
  */
 final class DiskAllocation implements Allocation {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -26,7 +27,10 @@ final class DiskAllocation implements Allocation {
     this.queue = queue;
   }
 
-  /** The same, or another way where this one gives nothing back, but that one does. */
+  /**
+   * Returns the allocation for a block device. It is based on trim if zeroing does not deallocate
+   * storage on the device but trimming does.
+   */
   static Allocation of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskQueue queue = DiskQueue.of(device);
     return of(
@@ -36,9 +40,10 @@ final class DiskAllocation implements Allocation {
   }
 
   /**
-   * The other way takes many calls, and writes over what is not zero by then. A node that stood
-   * still among them would do so to what others have written since; hence that way is only for a
-   * node that has the disk alone.
+   * Selects the allocation for a queue. The trim-based method takes many calls, and overwrites any
+   * data that is not zero afterwards. A node that stalled between those calls would overwrite data
+   * that other nodes have written since, so the method is used only with exclusive access to the
+   * disk.
    */
   static Allocation of(DiskQueue queue, DeviceAccess access, BooleanSupplier readsZeroes) {
     var disk = new DiskAllocation(queue);
@@ -73,7 +78,7 @@ final class DiskAllocation implements Allocation {
       throws DeviceException {
     int result = Errno.EOPNOTSUPP.result();
     if (!options.contains(WriteOption.KEEP_ALLOCATED)) {
-      // unlike BLKZEROOUT, this fails at once where the kernel would have to write zeroes
+      // Unlike BLKZEROOUT, this fails immediately if the kernel would have to write zeroes.
       result = Libc.fallocate(fd, PUNCH, offset, length);
     }
     boolean mayBeSlow = !options.contains(WriteOption.FAST_ONLY);

@@ -2,14 +2,18 @@ package io.mirrorctl.core.block;
 
 import java.lang.foreign.MemorySegment;
 
-/** The kernel's calls for one open disk. Threading: any thread; they block. */
+/**
+ * The system calls on one open disk.
+ *
+ * <p>Threading: thread-safe. Calls block.
+ */
 @FunctionalInterface
 public interface DiskCalls {
   /**
-   * An ioctl.
+   * Performs an ioctl.
    *
-   * @param argument what it takes or fills, in native memory
-   * @return what the call returned, or minus the errno
+   * @param argument the input or output argument, in native memory
+   * @return the call's return value, or the negated errno
    * @throws DeviceException if the disk is closed
    */
   int ioctl(long request, MemorySegment argument) throws DeviceException;

@@ -9,18 +9,20 @@ import java.nio.file.Path;
 import java.util.stream.Stream;
 
 /**
- * What Linux reports in {@code /sys} about a block device's commands for zeroes.
+ * The zeroing and discard capabilities of a block device, as Linux reports them in {@code /sys}.
  *
- * <p>All disks of an array must read the same after a trim. So an array offers to trim only if each
- * member reads as zeroes there without writing them all ({@link DeviceFeature#DISCARD_ZEROES}). A
- * device whose queue {@link #givesBack} does. SATA SSDs and thin volumes may leave out parts of
- * what they are to trim; {@link DiskAllocation} takes {@link TrimAllocation} for those that promise
- * zeroes. {@code mirrorctl help trim} has the conditions for users.
+ * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
+ * only if each member reads as zeroes afterwards without writing all the zeroes ({@link
+ * DeviceFeature#DISCARD_ZEROES}). A device for which {@link #givesBack} is true qualifies. SATA
+ * SSDs and thin volumes may skip parts of a trimmed range; {@link DiskAllocation} uses {@link
+ * TrimAllocation} for those that promise zeroes. {@code mirrorctl help trim} lists the conditions
+ * for users.
  *
- * @param zeroes whether the device has such a command
- * @param givesBack whether it gives storage back by it, instead of writing all the zeroes
- * @param discards whether it has a command to give storage back, whatever is read there then
- * @param scsi whether it is a SCSI or SATA disk, or a partition there
+ * @param zeroes whether the device has a command to write zeroes
+ * @param givesBack whether that command deallocates storage instead of writing all the zeroes
+ * @param discards whether the device has a command to deallocate storage, regardless of what the
+ *     range reads as afterwards
+ * @param scsi whether the device is a SCSI or SATA disk, or a partition of such a disk
  */
 record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean scsi) {
   private static final String SCSI = "device/scsi_disk";
@@ -30,12 +32,15 @@ record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean sc
   }
 
   /**
-   * @param entry of the device in sysfs; promises nothing if there is none, as in some containers
+   * Reads the capabilities from sysfs.
+   *
+   * @param entry the device's sysfs entry; if it does not exist, as in some containers, no
+   *     capability is reported
    */
   static DiskQueue of(Path entry) {
     try {
       Path real = entry.toRealPath();
-      // a partition has the queue of its disk
+      // A partition uses the queue of its disk.
       Path disk = Files.isDirectory(real.resolve("queue")) ? real : real.getParent();
       boolean zeroes = limit(disk, "write_zeroes_max_bytes") > 0;
       boolean discards = limit(disk, "discard_max_bytes") > 0;
@@ -50,8 +55,9 @@ record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean sc
   }
 
   /**
-   * SCSI and NVMe disks can have a command for zeroes that writes them all, and another one to
-   * unmap. The kernel reports which one it uses to zero; for NVMe it does so since 6.17.
+   * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
+   * one command that writes all the zeroes and another that unmaps. The kernel reports which
+   * command it uses for zeroing; for NVMe it does so since Linux 6.17.
    */
   private static boolean unmapsByZeroes(Path disk) throws IOException {
     ImmutableList<Path> below = entries(disk.resolve("slaves"));
@@ -84,7 +90,7 @@ record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean sc
     try {
       return Long.parseUnsignedLong(Files.readString(disk.resolve("queue").resolve(name)).strip());
     } catch (IOException | NumberFormatException e) {
-      return 0; // an older kernel
+      return 0; // Older kernels lack this file.
     }
   }
 }

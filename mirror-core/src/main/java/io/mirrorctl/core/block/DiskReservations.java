@@ -10,10 +10,10 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The persistent reservation of one disk, as the kernel has it for SCSI and NVMe ({@code
- * linux/pr.h}): only hosts that are registered with a key may write.
+ * The persistent reservation of one SCSI or NVMe disk, accessed through the kernel's interface
+ * ({@code linux/pr.h}). Only hosts that are registered with a key may write.
  *
- * <p>Threading: any thread; calls block for as long as the disk takes.
+ * <p>Threading: thread-safe. Calls block until the disk responds.
  */
 final class DiskReservations {
   static final long REGISTER = 0x401870c8L;
@@ -22,8 +22,9 @@ final class DiskReservations {
   static final long PREEMPT_ABORT = 0x401870ccL;
 
   /**
-   * All registered hosts may write, and all hold the reservation: it lasts until the last of them
-   * has gone, no matter which hosts die or leave earlier.
+   * The reservation type with which all registered hosts may write and all hold the reservation.
+   * The reservation lasts until the last registration is removed, regardless of which hosts die or
+   * leave earlier.
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
@@ -40,7 +41,10 @@ final class DiskReservations {
   private static final ImmutableSet<Integer> PATH_FAILURES =
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
-  /** A disk reports once to each host what others have done, instead of doing what it is asked. */
+  /**
+   * The maximum number of attempts. A disk fails a command once for each host to report what other
+   * hosts have changed.
+   */
   private static final int TRIES = 5;
 
   private final String name;
@@ -53,12 +57,15 @@ final class DiskReservations {
     this.nvme = NvmeKeys.of(name, disk);
   }
 
-  /** Whether the disk says that {@link #reserve} is not possible. */
+  /**
+   * Returns whether the disk reports that it does not support the reservation type that {@link
+   * #reserve} uses.
+   */
   boolean lacksType() throws DeviceException {
     return nvme.isPresent() ? nvme.get().lacksType() : new ScsiKeys(name, disk).lacksType();
   }
 
-  /** The keys of all registered hosts. */
+  /** Returns the keys of all registered hosts. */
   Set<Long> keys() throws DeviceException {
     return nvme.isPresent() ? nvme.get().read() : new ScsiKeys(name, disk).read();
   }
@@ -112,12 +119,12 @@ final class DiskReservations {
             .formatted(name, other, identity, removal, other.number(), ShellWord.of(name)));
   }
 
-  /** Gives this host another key; false if it does not have the old one. */
+  /** Replaces this host's key. Returns false if the host is not registered with the old key. */
   boolean change(long old, long next) throws DeviceException {
     return ask("registering with", REGISTER, old, next, 0);
   }
 
-  /** Takes this host's registration away, if it has this key. */
+  /** Removes this host's registration, if the host is registered with the given key. */
   void unregister(long key) throws DeviceException {
     if (nvme.isPresent()) {
       nvme.get().unregister(key);
@@ -127,8 +134,8 @@ final class DiskReservations {
   }
 
   /**
-   * From now on only registered hosts can write; false if this host is not registered, or if
-   * somebody has reserved the disk in another way.
+   * Reserves the disk, so that only registered hosts can write. Returns false if this host is not
+   * registered, or if the disk is reserved with a different type.
    */
   boolean reserve(long own) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
@@ -142,10 +149,10 @@ final class DiskReservations {
   }
 
   /**
-   * Takes the registration of others away. When this returns true, nothing of them is under way at
-   * the disk any more.
+   * Removes the registration of the hosts that have the victim's key. When this method returns
+   * true, none of their requests is in flight on the disk.
    *
-   * @return false if nobody has that key, or this host does not have its own
+   * @return false if no host has that key, or this host is not registered with its own key
    */
   boolean preempt(long own, long victim) throws DeviceException {
     return ask("preempting on", PREEMPT_ABORT, own, victim, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
@@ -205,7 +212,7 @@ final class DiskReservations {
         IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(what, cause));
   }
 
-  /** Of a call about reservations. */
+  /** Returns the exception for a failed reservation system call. */
   static DeviceException failed(int result, String what) {
     if (Errno.EPERM.is(result) || Errno.EACCES.is(result)) {
       return new DeviceException(

@@ -6,30 +6,31 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 
 /**
- * Parts of a disk, copied into memory, each at its place; all else reads as zeroes. By it the
- * host's libblkid can look at disks that are no files here, and sees only what it is to see.
+ * A sparse in-memory image of a disk, which contains selected parts at their original offsets and
+ * reads as zeroes elsewhere. It lets the host's libblkid probe disks that are not local files, and
+ * limits what the library sees.
  *
- * <p>Threading: one thread.
+ * <p>Threading: confined to one thread.
  */
 public final class DiskSketch implements Closeable {
   private final int fd = Libc.memoryFile("mirrorctl-disk");
   private boolean whole;
   private boolean blank = true;
 
-  /** Of a disk of this size, with nothing on it. */
+  /** Creates a blank image of a disk of the given size. */
   public DiskSketch(long bytes) {
     this.whole = fd >= 0 && Libc.truncate(fd, bytes) == 0;
   }
 
-  /** Whether the host has a library that can look at sketches. */
+  /** Returns whether the host has the library that can probe these images. */
   public static boolean isOfUse() {
     return Blkid.installed().isPresent();
   }
 
   /**
-   * Adds what stands at {@code offset} of the disk.
+   * Adds the data that is stored at {@code offset} on the disk.
    *
-   * @param bytes direct
+   * @param bytes a direct buffer
    */
   public void add(long offset, ByteBuffer bytes) {
     blank = false;
@@ -37,8 +38,9 @@ public final class DiskSketch implements Closeable {
   }
 
   /**
-   * What libblkid calls that which it finds, such as {@code zfs_member} or {@code mac partition
-   * table}; empty if it finds nothing, fails, or is not there.
+   * Returns libblkid's names for the signatures that it finds, such as {@code zfs_member} or {@code
+   * mac partition table}. The list is empty if the library finds nothing, fails, or is not
+   * installed.
    */
   public ImmutableList<String> signatures() {
     return Blkid.installed()

@@ -5,11 +5,11 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A device that passes its requests on to a disk. It has that disk's name, size and features, and
- * its connection if there is one.
+ * A base class for devices that forward their requests to a disk. A wrapper has the disk's name,
+ * size and features, and its connection state if there is a connection.
  */
 public abstract class DiskWrapper implements VolatileDevice {
-  /** The disk. */
+  /** The wrapped disk. */
   protected final BlockDevice device;
 
   protected DiskWrapper(BlockDevice device) {

@@ -3,14 +3,16 @@ package io.mirrorctl.core.block;
 import java.io.IOException;
 
 /**
- * This node cannot do it now, and nothing is known to be wrong with the disks: another node, or
- * this one, can be asked the same again.
+ * Signals that this node cannot execute a request now, although no disk is known to be faulty. The
+ * request can be retried on another node or on this node.
  */
 public final class ElsewhereException extends DeviceException {
   private static final long serialVersionUID = 1L;
 
   /**
-   * @param failure GONE if this node cannot do it soon either, else BUSY
+   * Creates an exception.
+   *
+   * @param failure GONE if this node will not be able to execute the request soon, otherwise BUSY
    */
   public ElsewhereException(IoFailure failure, IOException cause) {
     super(failure, cause.getMessage(), cause);

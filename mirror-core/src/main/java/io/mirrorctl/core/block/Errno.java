@@ -1,8 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * Linux error numbers that member I/O meets, with what they mean for the user of a device. The
- * numbers are those of x86_64 and aarch64.
+ * The Linux error numbers that can occur in member I/O, each with its meaning for the user of a
+ * device. The numbers are those of x86_64 and aarch64.
  */
 enum Errno {
   EPERM(1, IoFailure.READ_ONLY, "Operation not permitted"),
@@ -29,21 +29,22 @@ enum Errno {
   ENOLCK(37, IoFailure.NOT_SUPPORTED, "No locks available"),
   ENOSYS(38, IoFailure.NOT_SUPPORTED, "Function not implemented"),
   ELOOP(40, IoFailure.INVALID, "Too many levels of symbolic links"),
-  /** A SCSI or NVMe reservation of somebody else keeps this host out. */
+  /** A SCSI or NVMe reservation of another host excludes this host. */
   EBADE(
       52,
       IoFailure.BUSY,
-      "Reservation conflict: the disk takes writes of registered hosts only (--fence reservations)"),
+      "Reservation conflict: the disk accepts writes only from registered hosts"
+          + " (--fence reservations)"),
   ENODATA(61, IoFailure.MEDIUM, "No data available (the medium lost it)"),
   ETIME(62, IoFailure.TIMEOUT, "Timer expired"),
-  /** The transport below the device failed. */
+  /** The transport underlying the device failed. */
   ENOLINK(67, IoFailure.GONE, "Link has been severed"),
   EBADMSG(74, IoFailure.MEDIUM, "Bad message (checksum of the file system)"),
   EILSEQ(84, IoFailure.MEDIUM, "Integrity data of the sector do not match"),
   EOPNOTSUPP(95, IoFailure.NOT_SUPPORTED, "Operation not supported"),
   ECONNABORTED(103, IoFailure.GONE, "Software caused connection abort"),
   ECONNRESET(104, IoFailure.GONE, "Connection reset by peer"),
-  /** What a FUSE file system answers when its server has died. */
+  /** The error that a FUSE file system returns when its server has died. */
   ENOTCONN(107, IoFailure.GONE, "Transport endpoint is not connected"),
   ESHUTDOWN(108, IoFailure.GONE, "Cannot send after transport endpoint shutdown"),
   ETIMEDOUT(110, IoFailure.TIMEOUT, "Connection timed out"),
@@ -65,21 +66,24 @@ enum Errno {
     this.text = text;
   }
 
-  /** Whether a system call that returned {@code result} (minus the errno if negative) says this. */
+  /**
+   * Returns whether the result of a system call, which is the negated errno on failure, indicates
+   * this error.
+   */
   boolean is(long result) {
     return result == -number;
   }
 
-  /** What a system call that fails with this returns. */
+  /** Returns the result of a system call that fails with this error. */
   int result() {
     return -number;
   }
 
   /**
-   * The exception for a failed system call.
+   * Returns the exception for a failed system call.
    *
-   * @param result what {@link Libc} returned: minus the errno
-   * @param what the call, its size, its place and the device
+   * @param result the negated errno that {@link Libc} returned
+   * @param what a description of the call, its length, its offset and the device
    */
   static DeviceException exception(long result, String what) {
     for (Errno e : values()) {

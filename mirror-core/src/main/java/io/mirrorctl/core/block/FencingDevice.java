@@ -4,38 +4,42 @@ import java.io.IOException;
 import java.util.Map;
 
 /**
- * A device whose storage may know which node each request comes from, and can be made to refuse all
- * further requests of a dead node.
+ * A device whose storage may be able to identify the node that sends each request, and to reject
+ * all further requests of a dead node.
  */
 public interface FencingDevice extends BlockDevice {
 
-  /** What became of a fence. */
+  /** The result of a fence. */
   enum Fence {
-    /** The storage takes no request of the victim any more, and none of its is under way there. */
+    /**
+     * The storage accepts no further requests from the victim, and none of the victim's requests is
+     * in flight.
+     */
     DONE,
     /**
-     * The storage could not be notified. It will be notified before it gets the next request of
-     * this device.
+     * The storage could not be notified. It will be notified before it receives this device's next
+     * request.
      */
     BEFORE_USE,
-    /** The storage does not know which node requests come from: it cannot fence. */
+    /** The storage cannot fence, because it cannot identify the node that sends a request. */
     NOT_POSSIBLE
   }
 
   /**
-   * Fences nodes of the cluster for which this device was opened: whatever is submitted to this
-   * device from now on finds that no request of a victim comes any more. Blocks for some seconds at
-   * most. May be called again, and by several nodes.
+   * Fences nodes of the cluster for which this device was opened. No request of a victim reaches
+   * the storage after any request that is submitted to this device from now on. Blocks for at most
+   * a few seconds. May be called repeatedly, and by several nodes.
    *
-   * @param victims numbers of nodes, each with an incarnation; that life of it and all before it
-   *     are fenced, later ones are not
-   * @throws IOException if that is not so yet; the message says why, and it is worth another try
+   * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
+   *     fenced, but later ones are not
+   * @throws IOException if the fence is not yet in effect; the message gives the reason, and the
+   *     call should be retried
    */
   Fence fence(Map<Integer, Long> victims) throws IOException;
 
   /**
-   * The same, at once: what is submitted from now on waits until the storage has been notified,
-   * unless it was notified before.
+   * Like {@link #fence}, but returns immediately. Requests submitted from now on wait until the
+   * storage has been notified, unless it has been notified already.
    */
   void fenceFirst(Map<Integer, Long> victims);
 }

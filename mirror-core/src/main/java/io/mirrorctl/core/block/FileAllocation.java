@@ -11,12 +11,12 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A file's allocation: discarding punches a hole, and so does zeroing unless the range is to stay
- * allocated, in which case its extents become unwritten ones. The kernel waits for direct I/O in
- * flight on the file before it does either, and zeroes the parts of file-system blocks at the
- * edges.
+ * The space allocation of a regular file. Discarding punches a hole. Zeroing does too, unless the
+ * range must stay allocated, in which case its extents are marked as unwritten. Before either
+ * operation the kernel waits for direct I/O in flight on the file, and it zeroes partial file
+ * system blocks at the edges.
  *
- * <p>Where the file system is not a local one, a hole is punched to discard and never to zero.
+ * <p>On a file system that is not local, holes are punched only to discard and never to zero.
  */
 final class FileAllocation implements Allocation {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -28,12 +28,14 @@ final class FileAllocation implements Allocation {
   private final boolean punches;
 
   /**
-   * @param writable whether the file may be asked for holes
+   * Creates the allocation of an open file.
+   *
+   * @param writable whether holes may be punched in the file
    */
   FileAllocation(String name, OpenFile file, boolean writable) {
     this.name = name;
     this.file = file;
-    // probed past the end of the file, where nothing is
+    // Probe past the end of the file, where there is no data.
     long behind = Math.ceilDiv(file.status().sizeBytes(), 1L << 20) << 20;
     this.punches = writable && Libc.fallocate(file.descriptor(), PUNCH, behind, 4096) == 0;
   }
@@ -74,11 +76,12 @@ final class FileAllocation implements Allocation {
     while (at < end && extents.size() < MOST_EXTENTS) {
       long data = Libc.lseek(fd, at, Libc.SEEK_DATA);
       if (Errno.EINVAL.is(data) || Errno.EOPNOTSUPP.is(data)) {
-        extents.add(new Extent(end - at, false, false)); // unknown: all may be data
+        // The allocation is unknown, so report everything as data.
+        extents.add(new Extent(end - at, false, false));
         return extents;
       }
       if (Errno.ENXIO.is(data)) {
-        data = end; // nothing but a hole up to the end of the file
+        data = end; // The rest of the file is a hole.
       }
       check(data, at);
       data = Math.min(end, data - data % unit);
@@ -98,7 +101,7 @@ final class FileAllocation implements Allocation {
 
   private void check(long result, long at) throws DeviceException {
     if (result < 0) {
-      throw Errno.exception(result, "lseek to the next extent behind %d of %s".formatted(at, name));
+      throw Errno.exception(result, "lseek to the next extent after %d of %s".formatted(at, name));
     }
   }
 }

@@ -21,34 +21,36 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * A regular file or block device of this host.
+ * A regular file or block device on this host.
  *
- * <p>I/O is direct, past the page cache, so that what a node reads is what other hosts wrote. Where
- * the file system has no direct I/O it goes through the page cache, {@link #direct} says so, and
- * after a failed flush all later ones fail too, since the kernel drops what it could not write.
+ * <p>I/O is direct and bypasses the page cache, so that a node reads what other hosts have written.
+ * If the file system does not support direct I/O, the page cache is used, which {@link #direct}
+ * reports. In that case all flushes after a failed flush fail too, because the kernel drops the
+ * data that it could not write.
  *
- * <p>Buffers: direct ones at suitably aligned addresses (all of {@link AlignedBuffers}) are read
- * into and written from in place; others are copied on the way. A buffer's position is unchanged
- * when a request fails.
+ * <p>Buffers: suitably aligned direct buffers, including all buffers from {@link AlignedBuffers},
+ * are used without copying. Other buffers are copied. A buffer's position is unchanged when a
+ * request fails.
  *
- * <p>Durable: a write with {@link WriteOption#DURABLE} uses RWF_DSYNC, which devices with FUA serve
- * without a whole flush, on block devices, ext4, XFS and btrfs; elsewhere fdatasync follows. Zeroes
- * and discards are followed by fdatasync.
+ * <p>Durability: on block devices, ext4, XFS and btrfs, a write with {@link WriteOption#DURABLE}
+ * uses RWF_DSYNC, which devices with FUA execute without a full flush. On other file systems it is
+ * followed by fdatasync. Durable zeroing and discards are followed by fdatasync.
  *
- * <p>Zeroes: on a file a hole is punched, or with {@link WriteOption#KEEP_ALLOCATED} the range is
- * marked unwritten; on a block device its own command is used if it has one. Where there is no such
- * way zeroes are written. A discard punches a hole in a file, zeroes a block device in a way that
- * gives storage back, and is nothing where neither exists.
+ * <p>Zeroing: in a file, a hole is punched, or with {@link WriteOption#KEEP_ALLOCATED} the range is
+ * marked as unwritten. A block device uses its own zeroing command if it has one. Otherwise zeroes
+ * are written. A discard punches a hole in a file, zeroes a block device in a way that deallocates
+ * storage, and does nothing if neither is possible.
  *
- * <p>Threading: calls block in the kernel, uninterruptibly, and a virtual thread blocks its
- * carrier; use platform threads. A thread interrupted before its request stays interrupted and gets
- * {@link InterruptedIOException}; the device is not harmed by interrupts at any time.
+ * <p>Threading: calls block uninterruptibly in the kernel, and a virtual thread blocks its carrier,
+ * so use platform threads. A thread that is interrupted before its request starts gets {@link
+ * InterruptedIOException} and stays interrupted. An interrupt never harms the device.
  */
 public final class FileDevice implements KernelDisk {
   private static final int MAXIMUM = AlignedBuffers.LARGEST;
 
   /**
-   * The kernel holds other I/O to a file while it zeroes or punches, so that goes by pieces too.
+   * The size of the pieces in which a range is zeroed or discarded, because the kernel blocks other
+   * I/O to the file during each call.
    */
   private static final long RANGE_PIECE = 256L << 20;
 
@@ -65,7 +67,10 @@ public final class FileDevice implements KernelDisk {
   private final boolean inMemory;
   private final AtomicLong sizeBytes;
 
-  /** As far as is known: a disk may turn out to refuse a command that it has advertised. */
+  /**
+   * The features as currently known. A disk may turn out to reject a command that it has
+   * advertised.
+   */
   private volatile Set<DeviceFeature> features;
 
   private volatile Consumer<DiskCalls> last = _ -> {};
@@ -106,18 +111,19 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Opens a regular file or block device. Its size is taken now, and again by {@link #remeasure}; a
-   * part of a sector at the end of a file is left out.
+   * Opens a regular file or block device. Its size is measured now, and again by {@link
+   * #remeasure}. A partial sector at the end of a file is ignored.
    *
-   * @throws DeviceException BUSY if the claim is refused, naming the users that can be seen to have
-   *     it; READ_ONLY if it cannot be written; GONE if there is no such file; INVALID if it is
-   *     neither file nor block device, or empty; NOT_SUPPORTED if its file system has no locks
+   * @throws DeviceException of kind BUSY if the claim is refused, with a message that names the
+   *     visible users; READ_ONLY if the file is not writable; GONE if it does not exist; INVALID if
+   *     it is empty, or neither a file nor a block device; or NOT_SUPPORTED if its file system does
+   *     not support locks
    */
   public static FileDevice open(Path path, DeviceAccess access) throws IOException {
     return open(path, access, true);
   }
 
-  /** As {@link #open}, by the page cache even where direct I/O is possible. */
+  /** Like {@link #open}, but uses the page cache even if direct I/O is possible. */
   static FileDevice openBuffered(Path path, DeviceAccess access) throws IOException {
     return open(path, access, false);
   }
@@ -173,7 +179,7 @@ public final class FileDevice implements KernelDisk {
     return openedPath.space();
   }
 
-  /** Whether I/O goes past the page cache. */
+  /** Returns whether I/O bypasses the page cache. */
   public boolean direct() {
     return file.direct();
   }
@@ -212,7 +218,9 @@ public final class FileDevice implements KernelDisk {
     boolean possible =
         batch instanceof AioBatch aio
             && file.direct()
-            && file.durableWrites() // a file system that is known; others may wait for a server
+            && file
+                .durableWrites() // Only on known file systems, because others may wait for a
+                                 // server.
             && file.suits(buffer)
             && isRight(offset, bytes, MAXIMUM)
             && (!mayHold || aio.takesHolders())
@@ -264,13 +272,13 @@ public final class FileDevice implements KernelDisk {
     return added;
   }
 
-  /** Of what was not done whole. */
+  /** Returns the outcome of a transfer that did not complete fully. */
   private static Transfer.Outcome outcome(int result, Supplier<String> what) {
     if (result >= 0
         || Errno.EAGAIN.is(result)
         || Errno.EINTR.is(result)
         || Errno.EOPNOTSUPP.is(result)
-        || Errno.EINVAL.is(result)) { // older kernels say so of flags that they do not know
+        || Errno.EINVAL.is(result)) { // Older kernels return EINVAL for unknown flags.
       return Transfer.Outcome.UNFINISHED;
     }
     return new Transfer.Failed(Errno.exception(result, what.get()));
@@ -286,7 +294,10 @@ public final class FileDevice implements KernelDisk {
     }
   }
 
-  /** What goes through the page cache is flushed by one thread at a time. */
+  /**
+   * Adds a flush to a batch. This requires direct I/O, because flushes through the page cache must
+   * be serialized.
+   */
   @Override
   public boolean startFlush(Batch batch, Transfer flush) {
     if (!(batch instanceof AioBatch aio) || !file.direct()) {
@@ -311,8 +322,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Only a flush that was not begun is to be tried again: the kernel reports only once what it
-   * could not write, and the next flush succeeds.
+   * Returns the outcome of a flush. Only a flush that was not started may be retried, because the
+   * kernel reports a write error only once and the next flush would succeed.
    */
   static Transfer.Outcome outcomeOfFlush(int result, String name) {
     if (result == 0) {
@@ -347,7 +358,8 @@ public final class FileDevice implements KernelDisk {
           Sets.immutableEnumSet(
               Sets.difference(
                   features, EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES)));
-      zero(fd, offset, length, WriteOption.NONE); // callers were promised that it zeroes
+      // Callers were promised that a discard zeroes the range.
+      zero(fd, offset, length, WriteOption.NONE);
     } else {
       io.check(result, "discard", length, offset);
     }
@@ -401,7 +413,7 @@ public final class FileDevice implements KernelDisk {
     Optional<String> fault = openedPath.check();
     int _ = descriptor.enter();
     descriptor.leave();
-    // A disk that has been unplugged fails, and there is nothing left to save.
+    // An unplugged disk fails anyway, and there is no data left to save.
     return fault.filter(_ -> trouble().isEmpty());
   }
 
@@ -418,14 +430,14 @@ public final class FileDevice implements KernelDisk {
     }
   }
 
-  /** What {@code statx} said when it was opened. */
+  /** Returns the result of {@code statx} from when the device was opened. */
   FileStatus status() {
     return file.status();
   }
 
   /**
-   * Waits for requests in flight and gives up the claim. If the wait is interrupted, the last of
-   * them does it.
+   * Waits for requests in flight and releases the claim. If the wait is interrupted, the last
+   * request in flight releases the claim.
    */
   @Override
   public void close() throws IOException {
@@ -454,7 +466,10 @@ public final class FileDevice implements KernelDisk {
     }
   }
 
-  /** The descriptor for a request that is right; {@link Descriptor#leave} must follow. */
+  /**
+   * Validates a request and returns the descriptor. The caller must call {@link Descriptor#leave}
+   * afterwards.
+   */
   private int begin(String what, long offset, long length, long longest) throws IOException {
     if (offset < 0 || length < 0 || offset > sizeBytes() - length) {
       throw wrong(what, offset, length, "the device has %d bytes", sizeBytes());
@@ -490,7 +505,10 @@ public final class FileDevice implements KernelDisk {
         "%s %d bytes at %d of %s: ".formatted(what, length, offset, name) + why.formatted(number));
   }
 
-  /** Pieces end at multiples of their size, so that no unit of the storage below is cut. */
+  /**
+   * Returns the end of the current piece. Pieces end at multiples of their size, so that no
+   * allocation unit of the underlying storage is split.
+   */
   private static long endOfPiece(long at, long end) {
     return Math.min(end, (at / RANGE_PIECE + 1) * RANGE_PIECE);
   }

@@ -4,11 +4,13 @@ import java.util.Optional;
 import java.util.function.LongSupplier;
 
 /**
- * Whether a file still has all that it had. One that was cut off is lost for good: the next write
- * would make it longer again, and what is gone would be read as zeroes.
+ * Detects whether a file has been truncated while in use. A truncated file is permanently lost,
+ * because the next write would extend it again and the missing data would read as zeroes.
  *
- * <p>Only files of file systems that this host alone serves are asked: elsewhere the question goes
- * to a server. Threading: any thread.
+ * <p>Only files on local file systems are checked, because elsewhere the check would go to a
+ * server.
+ *
+ * <p>Threading: thread-safe.
  */
 final class FileLength {
   private final String name;
@@ -18,7 +20,9 @@ final class FileLength {
   private volatile boolean cut;
 
   /**
-   * @param expected the length that it has at least, in bytes
+   * Creates a detector for an open file.
+   *
+   * @param expected supplies the file's minimum length in bytes
    */
   FileLength(String name, OpenFile file, LongSupplier expected) {
     this.name = name;
@@ -27,7 +31,10 @@ final class FileLength {
     this.expected = expected;
   }
 
-  /** To be asked before a write begins, and after a read is done. */
+  /**
+   * Returns whether the file still has its full length. Must be called before a write starts and
+   * after a read completes.
+   */
   boolean isWhole(int fd) {
     if (isAsked && !cut && Libc.lseek(fd, 0, Libc.SEEK_END) < expected.getAsLong()) {
       cut = true;
@@ -35,7 +42,7 @@ final class FileLength {
     return !cut;
   }
 
-  /** The same as an error. */
+  /** Throws an exception if the file has been truncated. */
   void check(int fd) throws DeviceException {
     if (!isWhole(fd)) {
       throw failure();
@@ -47,11 +54,14 @@ final class FileLength {
   }
 
   private String cutOff() {
-    return "%s was cut off while it was in use: it had %d bytes"
+    return "%s was truncated while it was in use: it had %d bytes"
         .formatted(name, expected.getAsLong());
   }
 
-  /** What is wrong, for people; a disk that was removed from the host has no length any more. */
+  /**
+   * Returns a human-readable description of any fault. A disk that was removed from the host has a
+   * length of zero.
+   */
   Optional<String> trouble(int fd) {
     if (isDisk) {
       return Libc.lseek(fd, 0, Libc.SEEK_END) == 0

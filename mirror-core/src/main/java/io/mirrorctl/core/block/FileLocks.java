@@ -4,26 +4,27 @@ import com.google.common.hash.Hashing;
 import java.nio.charset.StandardCharsets;
 
 /**
- * Locks by which the users of one file keep out of each other's way.
+ * The locks by which the users of a file exclude each other.
  *
- * <p>They are byte-range locks of an open file description (OFD): two descriptors of one process
- * exclude each other, and closing some other descriptor of the file does not drop them, as it does
- * with POSIX locks. All lie in a region far past any data:
+ * <p>They are byte-range locks of an open file description (OFD). Unlike POSIX locks, they also
+ * exclude two descriptors of the same process, and closing another descriptor of the file does not
+ * release them. All locks are in a region far beyond any data:
  *
  * <pre>
- *   exclusive         write lock on the whole region
- *   shared by C       read lock on the one byte that the hash of C chooses
- *   somebody's turn   write lock on byte 0 of the region, for a moment
+ * exclusive         write lock on the whole region
+ * shared by C       read lock on the one byte that the hash of C selects
+ * turn              brief write lock on byte 0 of the region
  * </pre>
  *
- * <p>A shared claim is taken first and checked second: it stands only if nobody holds any other
- * byte. Two clusters that race may both be refused, but never both accepted, since each sees the
- * other's byte once its own is taken.
+ * <p>A shared claim is taken first and then checked; it is valid only if no other byte is locked.
+ * Two clusters that race may both be refused, but are never both accepted, because each sees the
+ * other's byte after locking its own.
  *
- * <p>QEMU announces its use of an image by read locks: byte 100 + p for a permission p it uses,
- * byte 200 + p for one it denies to others (p is 0 for consistent reads, 1 for writes, 3 for
- * resizing). Every claim here denies writes and resizing in that language and is refused while a
- * QEMU writes; an exclusive one also says that it writes, and is refused while a QEMU denies that.
+ * <p>QEMU announces its use of an image with read locks: on byte 100 + p for a permission p that it
+ * uses, and on byte 200 + p for a permission that it denies to others (p is 0 for consistent reads,
+ * 1 for writes, and 3 for resizing). Every claim uses this convention to deny writes and resizing,
+ * and is refused while a QEMU process writes. An exclusive claim also announces that it writes, and
+ * is refused while a QEMU process denies writes.
  */
 final class FileLocks {
   private static final long REGION = 1L << 62;
@@ -35,7 +36,7 @@ final class FileLocks {
 
   private FileLocks() {}
 
-  /** Whether a lock in this place of a file belongs to a claim. */
+  /** Returns whether a lock that starts at the given byte belongs to a claim. */
   static boolean owns(long firstByte) {
     return firstByte >= REGION;
   }
@@ -43,7 +44,7 @@ final class FileLocks {
   /**
    * Claims the open file.
    *
-   * @throws DeviceException of kind {@link IoFailure#BUSY} if somebody else has it
+   * @throws DeviceException of kind {@link IoFailure#BUSY} if another user has claimed it
    */
   static void take(int fd, FileStatus file, String name, DeviceAccess access)
       throws DeviceException {
@@ -77,8 +78,8 @@ final class FileLocks {
   }
 
   /**
-   * Waits until no other holder of a shared claim is in its turn. A turn is two system calls long,
-   * so only a process that is stopped in between makes others wait.
+   * Waits until no other holder of a shared claim has the turn, and takes it. A turn lasts for two
+   * system calls, so only a process that is stopped between them makes others wait.
    */
   static void takeTurn(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
@@ -88,7 +89,10 @@ final class FileLocks {
     Libc.setLock(fd, Libc.LOCK_NONE, REGION, 1);
   }
 
-  /** A QEMU that wants to write sees our locks, or we see its own. */
+  /**
+   * Excludes QEMU writers. Either a QEMU process that wants to write sees these locks, or this
+   * method sees its locks.
+   */
   private static void keepQemuOut(int fd, FileStatus file, String name) throws DeviceException {
     if (!lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
         || !lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_RESIZE, 1)
@@ -97,7 +101,10 @@ final class FileLocks {
     }
   }
 
-  /** The byte of a cluster, from 2 to the last but one, so that there are others on both sides. */
+  /**
+   * Returns the lock byte of a cluster. It ranges from 2 to the second-to-last byte, so that there
+   * are other bytes on both sides.
+   */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();
     return 2 + Long.remainderUnsigned(hash, REGION_BYTES - 3);
@@ -128,7 +135,8 @@ final class FileLocks {
   }
 
   private static DeviceException refused(int fd, FileStatus file, String name) {
-    Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE); // else we look like a holder
+    // Otherwise this process would appear to be a holder.
+    Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE);
     return new DeviceException(IoFailure.BUSY, Occupants.of(file, name));
   }
 }

@@ -7,11 +7,12 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * What {@code statx} reports about a file.
+ * The file attributes that {@code statx} reports.
  *
- * @param directMemoryAlign of a buffer's address for direct I/O; -1 if the kernel does not say, 0
- *     if the file takes no direct I/O
- * @param directOffsetAlign the same for offsets and lengths
+ * @param directMemoryAlign the required alignment of a buffer's address for direct I/O; -1 if the
+ *     kernel does not report it, or 0 if the file does not support direct I/O
+ * @param directOffsetAlign the required alignment of offsets and lengths, with the same special
+ *     values
  */
 record FileStatus(
     int mode,
@@ -103,17 +104,17 @@ record FileStatus(
     return inode == other.inode && fileSystem() == other.fileSystem();
   }
 
-  /** The number of the file system that it is on. */
+  /** Returns the device number of the file system that contains the file. */
   long fileSystem() {
     return (long) fileSystemMajor << 32 | fileSystemMinor;
   }
 
-  /** The number of the device that it is. */
+  /** Returns the device number, if the file is a device node. */
   long device() {
     return (long) deviceMajor << 32 | deviceMinor;
   }
 
-  /** What kind of thing this is, in words. */
+  /** Returns a human-readable name of the file type. */
   String kind() {
     return switch (type()) {
       case 0x1000 -> "a fifo";

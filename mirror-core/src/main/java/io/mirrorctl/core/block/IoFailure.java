@@ -1,28 +1,31 @@
 package io.mirrorctl.core.block;
 
-/** The kinds of error a device can meet, by what its user can do about them. */
+/** The kinds of device error, classified by what the device's user can do about them. */
 public enum IoFailure {
   /** The medium cannot read or write these sectors (EIO, EILSEQ, ENODATA). */
   MEDIUM,
-  /** The storage below is full (ENOSPC, EDQUOT, EFBIG). */
+  /** The underlying storage is full (ENOSPC, EDQUOT, EFBIG). */
   NO_SPACE,
-  /** The device has gone away (ENODEV, ENXIO, connection lost beyond the retry limit). */
+  /**
+   * The device has disappeared (ENODEV, ENXIO), or its connection has been lost for longer than the
+   * retry limit.
+   */
   GONE,
-  /** No answer within the limit. */
+  /** The device did not respond within the timeout. */
   TIMEOUT,
   /**
-   * The storage came back after a break and may have lost writes that were answered but not
-   * flushed. Every request to a {@link VolatileDevice} fails in this way until {@link
-   * VolatileDevice#acknowledgeLoss}; an array says it by one flush.
+   * The storage has returned after an outage and may have lost writes that were acknowledged but
+   * not flushed. Every request to a {@link VolatileDevice} fails with this kind until {@link
+   * VolatileDevice#acknowledgeLoss} is called. An array reports the loss by failing one flush.
    */
   VOLATILE_LOSS,
-  /** The device is read-only, or this user may not do that (EROFS, EPERM, EACCES). */
+  /** The device is read-only, or the user lacks permission (EROFS, EPERM, EACCES). */
   READ_ONLY,
-  /** Somebody else uses the device (EBUSY). */
+  /** The device is in use by another user (EBUSY). */
   BUSY,
-  /** The device cannot do that (EOPNOTSUPP). */
+  /** The device does not support the operation (EOPNOTSUPP). */
   NOT_SUPPORTED,
-  /** The request is wrong: unaligned, outside the device, too long (EINVAL). */
+  /** The request is invalid because it is unaligned, outside the device, or too long (EINVAL). */
   INVALID,
   /** The device was closed by its user. */
   CLOSED,

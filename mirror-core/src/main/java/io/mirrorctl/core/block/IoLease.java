@@ -1,53 +1,55 @@
 package io.mirrorctl.core.block;
 
 /**
- * A node's permission to do member I/O, which runs out unless it is renewed in time
+ * A node's permission to perform member I/O, which expires unless it is renewed in time
  * (docs/protocols/membership.md, The lease).
  *
- * <p>Threading: any thread, without a lock as long as the lease is valid.
+ * <p>Threading: thread-safe, and lock-free while the lease is valid.
  */
 public interface IoLease {
 
   /**
-   * Returns when I/O may be submitted, or the result of one be used; waits meanwhile. Not
-   * interruptible.
+   * Waits uninterruptibly until I/O may be submitted or its result may be used.
    *
-   * @throws DeviceException of kind {@link IoFailure#CLOSED} when it never may again
+   * @throws DeviceException of kind {@link IoFailure#CLOSED} if the lease has ended permanently
    */
   void await() throws DeviceException;
 
   /**
-   * A request is about to be submitted: as {@link #await}, and counted until {@link #returned}, so
-   * that somebody can wait until none is under way.
+   * Waits like {@link #await} before a request is submitted, and counts the request until {@link
+   * #returned} is called, so that another thread can wait until no request is in flight.
    */
   default void submit() throws DeviceException {
     await();
   }
 
-  /** As {@link #submit}, if that need not wait; else false, and nothing is counted. */
+  /**
+   * Like {@link #submit}, but returns false without counting the request if it would have to wait.
+   */
   default boolean trySubmit() {
     return false;
   }
 
-  /** Whether {@link #await} would return at once. */
+  /** Returns whether {@link #await} would return immediately. */
   boolean isValid();
 
-  /** A request that {@link #submit} or {@link #trySubmit} let through has returned. */
+  /** Records the completion of a request that {@link #submit} or {@link #trySubmit} admitted. */
   default void returned() {}
 
   /**
-   * This many requests are about to be reported as {@link #returned}, though they have not
-   * returned: their disk does not answer, or is out for all nodes. {@link #leftReturned} follows
-   * for each that does return.
+   * Records that the given number of requests are being abandoned, because their disk is
+   * unresponsive or has been failed on all nodes. They are about to be reported as {@link
+   * #returned} although they have not completed. {@link #leftReturned} is called for each of them
+   * that completes later.
    */
   default void leftBehind(int requests) {}
 
-  /** An abandoned request has returned. */
+  /** Records the completion of an abandoned request. */
   default void leftReturned() {}
 
   /**
-   * A write came back when the lease was over for good, so it may have taken effect when others did
-   * not expect it any more.
+   * Reports a write that completed after the lease had ended permanently, and that may therefore
+   * have taken effect when other nodes no longer expected it.
    */
   void late(String device, SectorRange range);
 }

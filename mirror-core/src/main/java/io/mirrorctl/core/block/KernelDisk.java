@@ -2,11 +2,11 @@ package io.mirrorctl.core.block;
 
 import java.util.function.Consumer;
 
-/** A disk that takes other calls of the kernel, too. */
+/** A block device that also accepts other system calls, such as ioctls. */
 public interface KernelDisk extends BlockDevice, DiskCalls {
   /**
-   * What is to be done once the disk is closed and nothing is under way there any more: the last
-   * that is asked of it. It must not throw.
+   * Registers a final action, which runs once the disk is closed and no request is in flight. The
+   * action must not throw.
    */
   void atEnd(Consumer<DiskCalls> last);
 }

@@ -4,15 +4,16 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * A change to a member by a node of a cluster, which may take several steps: calls of the kernel,
- * or messages to a server. A node can stand still between two of them, and its lease end meanwhile;
- * what it wrote then would land on what others have written since. So a device asks before each
- * step that changes anything.
+ * A write to a member by a cluster node, which may consist of several steps, such as system calls
+ * or messages to a server. A node can stall between two steps while its lease expires, and its next
+ * step would then overwrite data that other nodes have written since. A device therefore checks the
+ * lease before each step that modifies data.
  *
- * <p>Threading: the thread that runs it finds it by {@link #current}; any thread may take a step.
+ * <p>Threading: the thread that runs the write obtains this object from {@link #current}. Any
+ * thread may perform a step.
  */
 public final class LeasedChange {
-  /** No longer range is changed by a step that lasts as long as the writing of it. */
+  /** The maximum range that one step modifies, if the step takes as long as writing that range. */
   static final int STEP = 1 << 20;
 
   private static final ScopedValue<LeasedChange> CURRENT = ScopedValue.newInstance();
@@ -21,7 +22,7 @@ public final class LeasedChange {
   private volatile boolean begun;
   private volatile boolean refused;
 
-  /** All steps. */
+  /** The steps of a write. */
   @FunctionalInterface
   interface Steps {
     void run() throws IOException;
@@ -32,9 +33,9 @@ public final class LeasedChange {
   }
 
   /**
-   * Takes the steps.
+   * Runs the steps.
    *
-   * @return false if the lease was not valid before one of them, which was not taken
+   * @return false if the lease was invalid before one of the steps, which was then not performed
    */
   boolean run(Steps steps) throws IOException {
     try {
@@ -52,17 +53,26 @@ public final class LeasedChange {
     }
   }
 
-  /** Whether something may have changed; so it is if the device did not ask. */
+  /**
+   * Returns whether data may have been modified. This is assumed if the device never checked the
+   * lease.
+   */
   boolean mayHaveBegun() {
     return begun || !refused;
   }
 
-  /** The change that the calling thread makes; empty if it has no lease to keep to. */
+  /**
+   * Returns the write that the calling thread is running, or empty if the thread is not bound by a
+   * lease.
+   */
   public static Optional<LeasedChange> current() {
     return CURRENT.isBound() ? Optional.of(CURRENT.get()) : Optional.empty();
   }
 
-  /** Whether the next step may be taken now; if not, the change must fail. Does not wait. */
+  /**
+   * Returns whether the next step may be performed now. If not, the write must fail. Does not
+   * block.
+   */
   public boolean mayGoOn() {
     if (lease.isValid()) {
       begun = true;
@@ -72,7 +82,7 @@ public final class LeasedChange {
     return false;
   }
 
-  /** Before a step of the calling thread: throws if it must not be taken. */
+  /** Throws an exception if the calling thread must not perform its next step. */
   static void check() throws DeviceException {
     if (CURRENT.isBound() && !CURRENT.get().mayGoOn()) {
       throw new DeviceException(IoFailure.CLOSED, "the node's lease is not valid");

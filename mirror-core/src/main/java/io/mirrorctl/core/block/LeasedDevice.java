@@ -11,14 +11,14 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 
 /**
- * A member as a node of a cluster may use it: no request is submitted, and no result used, while
- * the node's lease is not valid (invariant I4). Every request of every kind, for data and metadata,
- * asks the lease at the moment of submission and again when it has returned; a change of several
- * steps asks before each of them, see {@link LeasedChange}, and begins anew if the lease comes
- * back.
+ * A wrapper that enforces a cluster node's lease on a member. No request is submitted, and no
+ * result is used, while the lease is not valid (invariant I4). Every request, for data or metadata,
+ * checks the lease when it is submitted and again when it completes. A write that consists of
+ * several steps checks before each step (see {@link LeasedChange}), and restarts if the lease
+ * becomes valid again.
  *
- * <p>Failure: kind {@link IoFailure#CLOSED} once the lease is over for good, whatever became of the
- * request.
+ * <p>Failure: once the lease has ended permanently, requests fail with kind {@link
+ * IoFailure#CLOSED} regardless of their outcome.
  */
 public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   private final IoLease lease;
@@ -30,6 +30,8 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
+   * Wraps a member.
+   *
    * @param onClose called before the device is closed
    */
   public LeasedDevice(BlockDevice device, IoLease lease, Consumer<LeasedDevice> onClose) {
@@ -40,15 +42,16 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
-   * Whether a request was submitted that has not returned; one that waits for the lease was not.
+   * Returns whether a submitted request has not completed yet. A request that is waiting for the
+   * lease has not been submitted.
    */
   public boolean isUnderWay() {
     return requests.areUnderWay();
   }
 
   /**
-   * The disk does not answer, or is of no use to any node any more: a wait for this node's I/O to
-   * return need not include what is in flight there.
+   * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
+   * A wait for this node's I/O to complete no longer includes them.
    */
   public void leaveBehind() {
     requests.leaveBehind();
@@ -175,8 +178,8 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
-   * Does not ask the lease: a node that has lost it is fenced itself, and the storage refuses that
-   * node.
+   * Fences nodes without checking the lease. A node that has lost its lease is itself fenced, so
+   * the storage rejects its request.
    */
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
@@ -222,8 +225,10 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
-   * The requests of one device that were submitted and have not returned; the lease counts each of
-   * them until then, or until it is abandoned. Threading: any thread.
+   * The requests of one device that have been submitted and have not completed. The lease counts
+   * each request until it completes or is abandoned.
+   *
+   * <p>Threading: thread-safe.
    */
   private static final class LeasedRequests {
     private final IoLease lease;
@@ -234,7 +239,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     @GuardedBy("this")
     private int underWay;
 
-    /** Those that the lease counts, or does not any more. */
+    /** A group of requests that the lease either still counts or has abandoned together. */
     static final class Counted {
       private int requests;
       private boolean left;
@@ -244,13 +249,15 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
       this.lease = lease;
     }
 
-    /** Returns when one may be submitted; {@link #returned} must follow. */
+    /**
+     * Waits until a request may be submitted. The caller must call {@link #returned} afterwards.
+     */
     Counted submit() throws DeviceException {
       lease.submit();
       return counted();
     }
 
-    /** The same if that need not wait. */
+    /** Like {@link #submit}, but returns empty if it would have to wait. */
     Optional<Counted> trySubmit() {
       return lease.trySubmit() ? Optional.of(counted()) : Optional.empty();
     }
@@ -279,12 +286,12 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
       return underWay > 0;
     }
 
-    /** The lease does not count those any more that are under way. */
+    /** Stops the lease from counting the requests that are currently in flight. */
     void leaveBehind() {
       int left;
       synchronized (this) {
         left = now.requests;
-        lease.leftBehind(left); // before any of them returns
+        lease.leftBehind(left); // Report this before any of the requests can complete.
         now.left = true;
         now = new Counted();
       }

@@ -16,12 +16,12 @@ import java.nio.charset.Charset;
 import java.nio.file.Path;
 
 /**
- * The system calls of member I/O on 64-bit Linux (x86_64, aarch64), by the C library.
+ * Bindings to the C library's system calls for member I/O on 64-bit Linux (x86_64, aarch64).
  *
- * <p>Every method returns what the call returned, or minus the errno. EINTR is retried here, so
- * callers never see it. The calls block, and a virtual thread stays on its carrier meanwhile.
+ * <p>Every method returns the call's result, or the negated errno. EINTR is retried here, so
+ * callers never see it. The calls block, and pin a virtual thread to its carrier.
  */
-@SuppressWarnings("restricted") // calling C is what this class is for
+@SuppressWarnings("restricted") // This class exists to call native functions.
 final class Libc {
   static final int O_RDONLY = 0;
   static final int O_RDWR = 2;
@@ -94,10 +94,10 @@ final class Libc {
   private static final MethodHandle IOCTL =
       variadic("ioctl", 2, FunctionDescriptor.of(INT, INT, LONG, POINTER));
 
-  /** Where a thread's calls leave their errno, and the one iovec that pwritev2 wants. */
+  /** Per-thread memory for the captured errno and for the single iovec that pwritev2 requires. */
   private static final ThreadLocal<Scratch> SCRATCH = ThreadLocal.withInitial(Scratch::new);
 
-  /** 4096 on x86_64; up to 65536 elsewhere. */
+  /** The page size: 4096 on x86_64, and up to 65536 elsewhere. */
   private static final long PAGE_BYTES = pageBytes();
 
   private static final class Scratch {
@@ -110,7 +110,7 @@ final class Libc {
       iovec = arena.allocate(16, 8);
     }
 
-    /** Whether a signal cut the call before it did anything. */
+    /** Returns whether a signal interrupted the call before it had any effect. */
     private boolean again(long result) {
       return result < 0 && Errno.EINTR.is(outcome(result));
     }
@@ -122,13 +122,14 @@ final class Libc {
 
   private Libc() {}
 
-  /** One call of a function; it leaves its errno in the segment. */
+  /** A single call of a native function, which stores its errno in the given segment. */
   private interface Call {
     int run(MemorySegment captured) throws Throwable;
   }
 
   /**
-   * Repeats it after EINTR. Calls on the path of a request do that by hand, to allocate nothing.
+   * Runs a call, and retries it after EINTR. Calls on the request path use their own loop instead,
+   * to avoid allocation.
    */
   private static int retrying(String name, Call call) {
     try {
@@ -151,7 +152,10 @@ final class Libc {
     }
   }
 
-  /** Opens an empty file that is nowhere but in memory; {@code name} is for people. */
+  /**
+   * Opens an empty file that exists only in memory. The {@code name} is only a human-readable
+   * label.
+   */
   static int memoryFile(String name) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment text = arena.allocateFrom(name);
@@ -171,12 +175,12 @@ final class Libc {
     }
   }
 
-  /** Fills {@code into}, a {@code struct statx}, about a path. */
+  /** Fills {@code into}, a {@code struct statx}, with the status of a path. */
   static int statx(Path path, MemorySegment into) {
     return statx(AT_FDCWD, path, into);
   }
 
-  /** Fills {@code into}, a {@code struct statx}, about an open file. */
+  /** Fills {@code into}, a {@code struct statx}, with the status of an open file. */
   static int statx(int fd, MemorySegment into) {
     return statx(fd, Path.of(""), into);
   }
@@ -190,7 +194,7 @@ final class Libc {
     }
   }
 
-  /** The magic number of the file system that holds the file. */
+  /** Returns the magic number of the file system that contains the file. */
   static long fileSystemMagic(int fd) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment into = arena.allocate(256, 8);
@@ -199,7 +203,7 @@ final class Libc {
     }
   }
 
-  /** Reads into native memory; the bytes read, 0 at the end of the file. */
+  /** Reads into native memory. Returns the number of bytes read, or 0 at the end of the file. */
   static long pread(int fd, MemorySegment into, long offset) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -213,7 +217,7 @@ final class Libc {
     }
   }
 
-  /** Writes from native memory; the bytes written. */
+  /** Writes from native memory, and returns the number of bytes written. */
   static long pwrite(int fd, MemorySegment from, long offset) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -227,7 +231,9 @@ final class Libc {
     }
   }
 
-  /** Writes from native memory with RWF_DSYNC: durable when it returns. */
+  /**
+   * Writes from native memory with RWF_DSYNC, so that the data is durable when the call returns.
+   */
   static long pwriteDurably(int fd, MemorySegment from, long offset) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -242,7 +248,7 @@ final class Libc {
     } catch (Throwable t) {
       throw broken("pwritev2", t);
     } finally {
-      Reference.reachabilityFence(from); // the iovec holds its address as a number only
+      Reference.reachabilityFence(from); // The iovec holds only the segment's numeric address.
     }
   }
 
@@ -272,12 +278,15 @@ final class Libc {
     }
   }
 
-  /** Sets the size of a file; what it gets besides reads as zeroes. */
+  /** Sets the size of a file. Any added range reads as zeroes. */
   static int truncate(int fd, long bytes) {
     return retrying("ftruncate", errno -> (int) FTRUNCATE.invokeExact(errno, fd, bytes));
   }
 
-  /** The resulting file position means nothing: all reading and writing here is positional. */
+  /**
+   * Calls lseek. The resulting file position has no effect, because all reads and writes use
+   * explicit offsets.
+   */
   static long lseek(int fd, long offset, int whence) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -288,12 +297,15 @@ final class Libc {
     }
   }
 
-  /** Sets or removes a lock of this open file description without waiting; EAGAIN if refused. */
+  /**
+   * Sets or removes a lock of this open file description without waiting. Fails with EAGAIN on a
+   * conflict.
+   */
   static int setLock(int fd, short type, long start, long length) {
     return setLock(fd, OFD_SETLK, type, start, length);
   }
 
-  /** Sets a lock of this open file description as soon as nobody is in its way. */
+  /** Sets a lock of this open file description, waiting until no other lock conflicts with it. */
   static int waitForLock(int fd, short type, long start, long length) {
     return setLock(fd, OFD_SETLKW, type, start, length);
   }
@@ -305,7 +317,7 @@ final class Libc {
     }
   }
 
-  /** 1 if a lock of somebody else keeps this one from being set, 0 if none does. */
+  /** Returns 1 if another user's lock conflicts with the given lock, or 0 if none does. */
   static int wouldConflict(int fd, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment lock = lock(arena, type, start, length);
@@ -317,17 +329,17 @@ final class Libc {
     }
   }
 
-  /** An ioctl that fills or takes {@code argument}. */
+  /** Performs an ioctl that reads or fills {@code argument}. */
   static int ioctl(int fd, long request, MemorySegment argument) {
     return retrying("ioctl", errno -> (int) IOCTL.invokeExact(errno, fd, request, argument));
   }
 
   /**
-   * Gives the pages that lie wholly in native memory back to the system; they stay in place and
-   * read as zeroes. I/O that is still under way keeps the pages that it had.
+   * Returns the pages that are entirely within the given memory to the system. They stay mapped and
+   * read as zeroes. I/O that is still in flight keeps its original pages.
    */
   static int discardMemory(MemorySegment memory) {
-    // the kernel would take the rest of the last page, too, even if others use it
+    // The kernel would also discard the rest of the last page, even if it is in use.
     long start = Math.ceilDiv(memory.address(), PAGE_BYTES) * PAGE_BYTES;
     long end = (memory.address() + memory.byteSize()) / PAGE_BYTES * PAGE_BYTES;
     if (start >= end) {
@@ -352,7 +364,7 @@ final class Libc {
     }
   }
 
-  /** {@code struct flock} of 64-bit Linux; l_whence is SEEK_SET, l_pid must be 0. */
+  /** Creates a {@code struct flock} for 64-bit Linux. l_whence is SEEK_SET, and l_pid must be 0. */
   private static MemorySegment lock(Arena arena, short type, long start, long length) {
     MemorySegment lock = arena.allocate(32, 8);
     lock.set(ValueLayout.JAVA_SHORT, 0, type);
@@ -368,7 +380,7 @@ final class Libc {
     return string;
   }
 
-  /** The encoding in which the JDK itself turns paths into file names. */
+  /** The encoding that the JDK uses to convert paths to file names. */
   private static final Charset FILE_NAMES =
       Charset.forName(System.getProperty("sun.jnu.encoding", "UTF-8"));
 
@@ -376,7 +388,9 @@ final class Libc {
     return link(name, shape, Linker.Option.captureCallState("errno"));
   }
 
-  /** A function whose errno is captured, with so many arguments before the variable ones. */
+  /**
+   * Links a variadic function that has the given number of fixed arguments, and captures its errno.
+   */
   static MethodHandle variadic(String name, int fixed, FunctionDescriptor shape) {
     return link(
         name,
@@ -409,7 +423,10 @@ final class Libc {
     };
   }
 
-  /** A downcall throws only for bugs: a wrong type, or memory that its owner has freed. */
+  /**
+   * Converts an exception from a downcall, which throws only because of a bug, such as a wrong type
+   * or memory that has been freed.
+   */
   static Error broken(String name, Throwable cause) {
     Throwables.throwIfUnchecked(cause);
     return new AssertionError("calling " + name, cause);

@@ -12,9 +12,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Has a file for this process alone, among those that ask in this way: beside it lies an empty file
- * with the ending {@code .lock}, which is locked until this is closed or the process ends. It stays
- * when it is not locked any more.
+ * An advisory lock that gives this process exclusive use of a file. The lock is held on an empty
+ * sibling file with the suffix {@code .lock}, until this object is closed or the process exits. The
+ * sibling file is not deleted when the lock is released.
  */
 public final class LockFile implements Closeable {
   private final FileChannel channel;
@@ -24,9 +24,9 @@ public final class LockFile implements Closeable {
   }
 
   /**
-   * Locks the file; empty if somebody else has it, or this process has it already.
+   * Locks the file. Returns empty if another process or this process already holds the lock.
    *
-   * @param attributes of the lock's file, if it has to be made
+   * @param attributes the attributes of the lock file, if it has to be created
    */
   public static Optional<LockFile> take(Path file, FileAttribute<?>... attributes)
       throws IOException {
@@ -39,7 +39,7 @@ public final class LockFile implements Closeable {
     try {
       lock = channel.tryLock();
     } catch (OverlappingFileLockException e) {
-      // by this very process
+      // This process already holds the lock.
     } finally {
       if (lock == null) {
         channel.close();

@@ -8,12 +8,12 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The processes whose open files hold a claim or a QEMU lock on a file.
+ * Finds the processes whose open files hold a claim or a QEMU lock on a file.
  *
  * <p>The kernel does not report which process holds such a lock, so the open files of all processes
- * must be checked, and a host may have a hundred thousand. What is cheap to see comes first:
- * whether there is such a lock at all, then the programs that take such locks; the others only if
- * none of these has it.
+ * must be checked, and a host may have a hundred thousand of them. The cheap checks come first:
+ * whether such a lock exists at all, and then the programs that are known to take such locks. The
+ * other processes are checked only if none of those holds the lock.
  */
 final class LockHolders {
   static final String OWN = "this process itself";
@@ -29,16 +29,19 @@ final class LockHolders {
   }
 
   /**
-   * The holders as words for a message.
+   * Returns human-readable descriptions of the holders.
    *
-   * @param proc where the kernel shows its processes
+   * @param proc the mount point of the proc file system
    */
   static List<String> find(Path proc, long inode) {
     var holders = new LockHolders(proc, inode);
     return holders.isLocked() ? holders.find() : List.of();
   }
 
-  /** Whether the kernel's list of locks has one; also if there is no such list. */
+  /**
+   * Returns whether the kernel's list of locks contains a matching lock, or the list is
+   * unavailable.
+   */
   private boolean isLocked() {
     String locks = Occupants.text(proc.resolve("locks"));
     return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
@@ -87,16 +90,19 @@ final class LockHolders {
     return false;
   }
 
-  /** Whether it is something with a path, and no socket or pipe. */
+  /** Returns whether an open file has a path, unlike a socket or pipe. */
   private static boolean isPath(Path open) {
     try {
       return Files.readSymbolicLink(open).isAbsolute();
     } catch (IOException e) {
-      return false; // just closed
+      return false; // The file has just been closed.
     }
   }
 
-  /** {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234 4611686018427387904 EOF}. */
+  /**
+   * Returns whether a line such as {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234
+   * 4611686018427387904 EOF} describes a claim or QEMU lock on the file.
+   */
   private boolean isClaim(String line) {
     if (!line.contains(inode)) {
       return false;

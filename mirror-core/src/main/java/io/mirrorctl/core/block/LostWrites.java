@@ -6,42 +6,48 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Notifies one user of a device of each of the device's {@link BlockDevice#losses}, once: some of
- * what was lost may be this user's, even if the device has notified other users.
+ * Reports each of a device's {@link BlockDevice#losses} exactly once to one user of the device.
+ * Some of the lost writes may belong to this user, even if the device has already reported the loss
+ * to other users.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class LostWrites {
-  /** How a flush fails that may have lost something: arrays have no kind of their own for it. */
+  /**
+   * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated kind for
+   * this.
+   */
   private static final Set<IoFailure> LOSSES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
 
   private final BlockDevice device;
   private final AtomicLong heard;
 
-  /** For a user that has written nothing yet. */
+  /** Creates a tracker for a user that has not written anything yet. */
   public LostWrites(BlockDevice device) {
     this(device, device.losses());
   }
 
   /**
-   * @param heard of how many losses the user need not hear
+   * Creates a tracker.
+   *
+   * @param heard the number of losses that need not be reported to the user
    */
   public LostWrites(BlockDevice device, long heard) {
     this.device = device;
     this.heard = new AtomicLong(heard);
   }
 
-  /** How many losses were reported to the user, or need not be. */
+  /** Returns the number of losses that have been reported to the user or need not be reported. */
   public long heard() {
     return heard.get();
   }
 
   /**
-   * Makes durable what the user has written before.
+   * Makes the user's earlier writes durable.
    *
-   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of that may be lost. Each flush says so
-   * that began before one had.
+   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of those writes may have been lost. Every
+   * flush that started before the loss was first reported fails in this way.
    */
   public void flush() throws IOException {
     long before = heard.get();
@@ -51,11 +57,11 @@ public final class LostWrites {
       if (LOSSES.contains(e.failure()) && isAnyNew(before)) {
         throw new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
       }
-      throw e; // to be repeated, perhaps: the next flush reports losses
+      throw e; // The flush may be retried, and the next flush reports any losses.
     }
     if (isAnyNew(before)) {
       throw new DeviceException(
-          IoFailure.VOLATILE_LOSS, device.name() + ": what was written before may be lost");
+          IoFailure.VOLATILE_LOSS, device.name() + ": earlier writes may be lost");
     }
   }
 

@@ -12,15 +12,15 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A device of the kernel's device mapper, as LVM makes them, by its numbers.
+ * A device-mapper device, such as an LVM volume, identified by its major and minor numbers.
  *
- * <p>Its table is asked for by DM_TABLE_STATUS ({@code linux/dm-ioctl.h}), which needs root.
+ * <p>Its table is queried with DM_TABLE_STATUS ({@code linux/dm-ioctl.h}), which requires root.
  */
 record MappedDevice(int major, int minor) {
   private static final Path CONTROL = Path.of("/dev/mapper/control");
   private static final long TABLE_STATUS = 0xc138fd0cL;
 
-  /** DM_STATUS_TABLE_FLAG: the table itself is wanted, not what became of it. */
+  /** DM_STATUS_TABLE_FLAG, which requests the table itself rather than its runtime status. */
   private static final int TABLE = 1 << 4;
 
   /** DM_BUFFER_FULL_FLAG. */
@@ -41,14 +41,17 @@ record MappedDevice(int major, int minor) {
   private static final int TYPE_BYTES = 16;
 
   /**
-   * What a part of the device is made of.
+   * A device-mapper target, which defines one part of the device.
    *
-   * @param type such as {@code linear}
-   * @param arguments which depend on the type
+   * @param type the target type, such as {@code linear}
+   * @param arguments the arguments, whose meaning depends on the type
    */
   record Target(String type, ImmutableList<String> arguments) {}
 
-  /** A device as tables name it, {@code 253:2}; empty if this is no such name. */
+  /**
+   * Parses a device name as it appears in tables, such as {@code 253:2}. Returns empty if the name
+   * has another form.
+   */
   static Optional<MappedDevice> parse(String name) {
     List<String> numbers = Splitter.on(':').splitToList(name);
     if (numbers.size() != 2) {
@@ -62,7 +65,10 @@ record MappedDevice(int major, int minor) {
     }
   }
 
-  /** Its parts; none if they cannot be determined, or if it is no device of the device mapper. */
+  /**
+   * Returns the device's targets. The list is empty if they cannot be determined, or if this is not
+   * a device-mapper device.
+   */
   ImmutableList<Target> table() {
     int control = Libc.open(CONTROL, Libc.O_RDWR);
     if (control < 0) {
@@ -71,7 +77,7 @@ record MappedDevice(int major, int minor) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment memory = arena.allocate(ANSWER_BYTES, 8);
       ByteBuffer question = memory.asByteBuffer().order(ByteOrder.nativeOrder());
-      question.putInt(0, 4); // the interface's major version
+      question.putInt(0, 4); // The major version of the interface.
       question.putInt(AT_SIZE, ANSWER_BYTES).putInt(AT_START, HEADER_BYTES);
       question.putInt(AT_FLAGS, TABLE).putLong(AT_DEVICE, number());
       return Libc.ioctl(control, TABLE_STATUS, memory) < 0 ? ImmutableList.of() : targets(question);
@@ -80,16 +86,16 @@ record MappedDevice(int major, int minor) {
     }
   }
 
-  /** As the kernel packs a device's numbers. */
+  /** Returns the major and minor numbers in the kernel's packed encoding. */
   private long number() {
     return (minor & 0xff) | ((long) major << 8) | ((long) (minor & ~0xff) << 12);
   }
 
   /**
-   * The parts that an answer to DM_TABLE_STATUS lists.
+   * Parses the targets in a DM_TABLE_STATUS response.
    *
-   * @param answer all of it, in the order of this machine's bytes
-   * @return none if it is cut off or makes no sense
+   * @param answer the whole response, in native byte order
+   * @return the targets, or an empty list if the response is truncated or invalid
    */
   static ImmutableList<Target> targets(ByteBuffer answer) {
     if (answer.capacity() < HEADER_BYTES || (answer.getInt(AT_FLAGS) & CUT_OFF) != 0) {
@@ -121,7 +127,7 @@ record MappedDevice(int major, int minor) {
     return targets.build();
   }
 
-  /** Up to the first zero. */
+  /** Returns the text up to the first zero byte. */
   private static String text(ByteBuffer answer, int start, int end) {
     int length = 0;
     while (start + length < end && answer.get(start + length) != 0) {

@@ -13,8 +13,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * What Linux does not do for an NVMe namespace before versions 6.19 and 7.3: report which keys are
- * registered, and take one away. By the disk's own commands.
+ * NVMe reservation operations that are sent as passthrough commands, because Linux does not provide
+ * them before versions 6.19 and 7.3: listing the registered keys, and removing a key.
  */
 final class NvmeKeys {
   static final long ID = 0x4e40;
@@ -25,7 +25,7 @@ final class NvmeKeys {
   private static final byte IDENTIFY = 0x06;
   private static final int IDENTIFY_BYTES = 4096;
 
-  /** Where a namespace says which reservations it has (RESCAP). */
+  /** The offset of a namespace's reservation capabilities (RESCAP). */
   private static final int CAPABILITIES_AT = 31;
 
   private static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 0x20;
@@ -34,7 +34,10 @@ final class NvmeKeys {
   private static final byte REPORT = 0x0e;
   private static final int UNREGISTER = 1;
 
-  /** With host identifiers of 128 bits, which some controllers need and others do not know. */
+  /**
+   * Requests a report with 128-bit host identifiers, which some controllers require and others do
+   * not support.
+   */
   private static final int EXTENDED = 1;
 
   /** The offset of the reservation type in a report. */
@@ -62,7 +65,7 @@ final class NvmeKeys {
     this.namespace = namespace;
   }
 
-  /** Empty if it is no NVMe disk. */
+  /** Returns an instance for the disk, or empty if it is not an NVMe disk. */
   static Optional<NvmeKeys> of(String name, DiskCalls disk) throws DeviceException {
     int namespace = disk.ioctl(ID, MemorySegment.NULL);
     if (Errno.EAGAIN.is(namespace)) {
@@ -71,19 +74,19 @@ final class NvmeKeys {
     return namespace > 0 ? Optional.of(new NvmeKeys(name, disk, namespace)) : Optional.empty();
   }
 
-  /** Whether the disk says that it has no reservations of the type that is needed. */
+  /** Returns whether the disk reports that it does not support the required reservation type. */
   boolean lacksType() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment about = arena.allocate(IDENTIFY_BYTES, 8);
       int status = command(ADMIN_COMMAND, IDENTIFY, about, 0, 0);
       if (status != 0) {
-        throw refused("does not tell what it can", status);
+        throw refused("does not report its capabilities", status);
       }
       return (about.get(JAVA_BYTE, CAPABILITIES_AT) & WRITE_EXCLUSIVE_ALL_REGISTRANTS) == 0;
     }
   }
 
-  /** Those of all hosts that are registered. */
+  /** Returns the keys of all registered hosts. */
   Set<Long> read() throws DeviceException {
     return report().keys();
   }
@@ -113,7 +116,7 @@ final class NvmeKeys {
     }
   }
 
-  /** The header has as many bytes as an entry. */
+  /** Decodes a reservation report, whose header has the same size as an entry. */
   private Report decode(MemorySegment report, int entryBytes, int keyAt) throws DeviceException {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));
     if (count > MOST_KEYS) {
@@ -127,19 +130,22 @@ final class NvmeKeys {
     return new Report(report.get(JAVA_BYTE, TYPE_AT), found.build());
   }
 
-  /** Takes this host's registration away; does nothing if it has another key, or none. */
+  /**
+   * Removes this host's registration. Does nothing if the host has a different key or is not
+   * registered.
+   */
   void unregister(long own) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment keys = arena.allocate(16, 8);
       keys.set(JAVA_LONG, 0, own);
       int status = command(IO_COMMAND, REGISTER, keys, UNREGISTER, 0);
       if (status != 0 && !isConflict(status)) {
-        throw refused("does not end this host's registration", status);
+        throw refused("does not remove this host's registration", status);
       }
     }
   }
 
-  /** Runs a {@code struct nvme_passthru_cmd}; gives the disk's status. */
+  /** Runs a {@code struct nvme_passthru_cmd}, and returns the disk's status. */
   private int command(long call, byte opcode, MemorySegment data, int first, int second)
       throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {

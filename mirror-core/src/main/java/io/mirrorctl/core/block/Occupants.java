@@ -12,10 +12,10 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The visible users of a file or disk, for the message of a refused claim.
+ * Finds the visible users of a file or disk, for the error message of a refused claim.
  *
- * <p>Everything here is read from {@code /proc} and {@code /sys}, which show what this user and
- * this container may see; nothing is concluded from what they do not show.
+ * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
+ * this container may see. No conclusion is drawn from information that is missing there.
  */
 final class Occupants {
   private static final Path PROC = Path.of("/proc");
@@ -23,7 +23,7 @@ final class Occupants {
 
   private Occupants() {}
 
-  /** A sentence about a file whose claim was refused because of a lock. */
+  /** Returns the error message for a file whose claim was refused because of a lock. */
   static String of(FileStatus file, String name) {
     List<String> holders = LockHolders.find(PROC, file.inode());
     if (holders.isEmpty()) {
@@ -39,10 +39,10 @@ final class Occupants {
             own
                 ? ", or if the disk was just removed, wait for its outstanding"
                     + " requests to complete"
-                : " (an array of another node: mirrorctl stop NAME there)");
+                : " (for an array of another node, run mirrorctl stop NAME there)");
   }
 
-  /** Whether a mount or another block device stands on the block device. */
+  /** Returns whether the block device is mounted, or is part of another block device. */
   static boolean areAbove(FileStatus device) {
     return !mounts(number(device)).isEmpty() || !holders(device).isEmpty();
   }
@@ -55,7 +55,7 @@ final class Occupants {
     return names(Path.of("/sys/dev/block", number(device), "holders"));
   }
 
-  /** A sentence about a block device that refused to be opened exclusively. */
+  /** Returns the error message for a block device that could not be opened exclusively. */
   static String ofBlockDevice(FileStatus device, String name) {
     List<String> uses = new ArrayList<>();
     for (String mount : mounts(number(device))) {
@@ -73,9 +73,9 @@ final class Occupants {
   }
 
   /**
-   * How to free a block device.
+   * Returns advice on how to release a block device.
    *
-   * @param above the block devices that stand on it
+   * @param above the block devices that are built on top of it
    */
   static String wayOut(List<String> above) {
     return above.stream()
@@ -86,10 +86,10 @@ final class Occupants {
                     + " prevent automatic assembly with a line in /etc/mdadm/mdadm.conf: ARRAY"
                     + " <ignore> UUID=..., with the UUID that mirrorctl examine prints")
                 .formatted(array))
-        .orElse("give it free first (lsblk shows what stands on it)");
+        .orElse("release it first (lsblk shows what is using it)");
   }
 
-  /** The loop device that may write to the file, if one is attached to it by this path. */
+  /** Returns the writable loop device that is attached to the file through this path, if any. */
   static Optional<String> loopDeviceOver(Path file) {
     String real;
     try {
@@ -125,7 +125,7 @@ final class Occupants {
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory)) {
       entries.forEach(entry -> names.add(entry.getFileName().toString()));
     } catch (IOException | DirectoryIteratorException e) {
-      // not ours to see, or its process has just ended: what was listed so far is what is known
+      // Access is denied, or the process has just exited. Return the names listed so far.
     }
     return names;
   }

@@ -13,13 +13,13 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A regular file or block device, opened and claimed, with what was found out about it.
+ * An opened and claimed regular file or block device, with its detected properties.
  *
- * @param sizeBytes of the whole units of {@code minimum} bytes
- * @param memoryAlign what a buffer's address must be a multiple of
- * @param direct whether I/O goes past the page cache
+ * @param sizeBytes the size, rounded down to a multiple of {@code minimum} bytes
+ * @param memoryAlign the required alignment of a buffer's address
+ * @param direct whether I/O bypasses the page cache
  * @param durableWrites whether a write with RWF_DSYNC can be trusted to be durable
- * @param local whether this host's kernel alone serves it, see {@link FileSystem#isLocal}
+ * @param local whether only this host's kernel serves the file; see {@link FileSystem#isLocal}
  */
 record OpenFile(
     int descriptor,
@@ -38,7 +38,9 @@ record OpenFile(
   private static final Duration PAUSE = Duration.ofMillis(10);
 
   /**
-   * @param wanted whether I/O is to be direct if the file can do that
+   * Opens and claims a file.
+   *
+   * @param wanted whether to use direct I/O if the file supports it
    */
   static OpenFile open(Path path, DeviceAccess access, boolean wanted) throws IOException {
     FileStatus found = FileStatus.of(path);
@@ -87,10 +89,10 @@ record OpenFile(
   }
 
   /**
-   * Tries it for a moment: the kernel closes a disk a little later than a process does that has
-   * used Linux AIO there.
+   * Opens a disk exclusively, retrying briefly, because after a process that used Linux AIO closes
+   * a disk, the kernel releases it slightly later.
    *
-   * @param pause between two tries
+   * @param pause waits between two attempts
    */
   static int openAlone(Path path, FileStatus disk, int flags, Runnable pause) {
     int fd = Libc.open(path, flags | Libc.O_EXCL);
@@ -187,12 +189,12 @@ record OpenFile(
         system.isLocal());
   }
 
-  /** Whether the kernel can read into and write from this buffer in place. */
+  /** Returns whether the kernel can use this buffer for I/O without a copy. */
   boolean suits(ByteBuffer buffer) {
     return buffer.isDirect() && buffer.alignmentOffset(buffer.position(), memoryAlign) == 0;
   }
 
-  /** The size as it is now, in whole units. */
+  /** Returns the current size, rounded down to whole units. */
   long sizeNow(String name) throws DeviceException {
     long bytes =
         status.isBlockDevice()
@@ -201,7 +203,9 @@ record OpenFile(
     return wholeUnits(bytes, minimum, name);
   }
 
-  /** The smallest unit that a direct read takes, for kernels that cannot be asked. */
+  /**
+   * Finds the smallest unit that a direct read accepts by trial, for kernels that do not report it.
+   */
   private static int unitByTrial(int fd, long fileBytes) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment buffer = arena.allocate(LARGEST_UNIT, LARGEST_UNIT);
@@ -229,9 +233,9 @@ record OpenFile(
   }
 
   /**
-   * A shared user cannot keep the device open exclusively, so it looks once, with the claim already
-   * in place. Those of one cluster look one after the other, or they would take each other for a
-   * mount.
+   * Checks that a shared disk is not mounted. A shared user cannot keep the device open
+   * exclusively, so it opens the device exclusively once, with its claim already in place. The
+   * nodes of one cluster take turns, because they would otherwise mistake each other for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;
@@ -263,12 +267,14 @@ record OpenFile(
   }
 
   /**
-   * File systems whose promises are known to hold, by the magic numbers that statfs(2) gives.
+   * The file systems whose guarantees are known to hold, identified by their statfs(2) magic
+   * numbers.
    *
-   * <p>Others, FUSE and the network ones among them, hand requests to a server that may do less
-   * than it was asked for. QEMU's FUSE export, for one, takes hole punching for a hint and leaves
-   * the data; and FUSE passes a durable write on as a flag, which a server may overlook. There,
-   * zeroes are written, flushes are separate calls, and everything counts as allocated.
+   * <p>Other file systems, including FUSE and network file systems, pass requests to a server that
+   * may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint
+   * and keeps the data, and FUSE passes a durable write on as a flag that a server may ignore. On
+   * such file systems, zeroes are written explicitly, flushes are separate calls, and every range
+   * is reported as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),
@@ -297,14 +303,14 @@ record OpenFile(
       return OTHER;
     }
 
-    /** Whether a direct write with RWF_DSYNC is durable when it returns. */
+    /** Returns whether a direct write with RWF_DSYNC is durable when it returns. */
     boolean honoursDurableWrites() {
       return durableWrites;
     }
 
     /**
-     * Whether this host's kernel alone serves the file: holes read as zeroes and can be
-     * distinguished from data, and a flush covers the writes of all users.
+     * Returns whether only this host's kernel serves the file. If so, holes read as zeroes and can
+     * be distinguished from data, and a flush covers the writes of all users.
      */
     boolean isLocal() {
       return this != OTHER;

@@ -10,7 +10,7 @@ import java.util.Optional;
  * deleted, renamed or hidden by a mount, so only a check of the path shows that the next start
  * would not find it.
  *
- * <p>Threading: any thread. A check blocks for as long as the file system does.
+ * <p>Threading: thread-safe. A check blocks for as long as the file system does.
  */
 final class OpenedPath {
   /** The kernel appends this to the name of an open file that has been unlinked. */

@@ -4,9 +4,11 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Nodes that a disk has to refuse and has not been notified of yet: it is notified before it gets
- * another request. Nodes come by number, with the last incarnation that is meant. Threading: any
- * thread.
+ * The nodes that a disk must fence but has not been notified of yet. The disk is notified before it
+ * receives another request. Nodes are given as a map from node number to the last incarnation to
+ * fence.
+ *
+ * <p>Threading: thread-safe.
  */
 public final class OwedFences {
   private final Map<Integer, Long> incarnations = new ConcurrentHashMap<>();
@@ -16,7 +18,9 @@ public final class OwedFences {
     victims.forEach((node, incarnation) -> incarnations.merge(node, incarnation, Math::max));
   }
 
-  /** The same for those that the disk was not notified of before; whether there were any. */
+  /**
+   * Adds only the nodes that the disk has not already fenced, and returns whether there were any.
+   */
   public boolean addNew(Map<Integer, Long> victims) {
     boolean any = false;
     for (Map.Entry<Integer, Long> victim : victims.entrySet()) {
@@ -28,7 +32,7 @@ public final class OwedFences {
     return any;
   }
 
-  /** The disk refuses them. */
+  /** Records that the disk has fenced the given nodes. */
   public void paid(Map<Integer, Long> victims) {
     victims.forEach((node, incarnation) -> {
       refused.merge(node, incarnation, Math::max);
@@ -40,7 +44,7 @@ public final class OwedFences {
     return !incarnations.isEmpty();
   }
 
-  /** Those that the disk has to be notified of. */
+  /** Returns the nodes that the disk still has to be notified of. */
   public Map<Integer, Long> owed() {
     return Map.copyOf(incarnations);
   }

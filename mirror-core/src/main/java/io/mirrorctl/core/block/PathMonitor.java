@@ -10,7 +10,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * Holds the latest result of {@link BlockDevice#checkPath} for one disk, so that status reports
  * never wait for a file system or a server.
  *
- * <p>Threading: any thread. A disk that hangs occupies at most one thread.
+ * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
  */
 public final class PathMonitor {
   /** The interval at which owners call {@link #poll}. */

@@ -8,26 +8,28 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReferenceArray;
 
 /**
- * Numbered places for the requests that the kernel works on. They keep their buffers from being
- * freed, and the number is all that the kernel gives back.
+ * A table of numbered slots for the AIO requests that the kernel is processing. A slot keeps its
+ * request's buffer from being freed, and the kernel identifies a completed request only by its slot
+ * number.
  *
- * <p>Threading: any thread, without a lock, as each request takes one and gives it back.
+ * <p>Threading: thread-safe and lock-free, because every request acquires and releases a slot.
  */
 final class Places {
   private static final int NONE = -1;
 
-  /** A request with the memory that it uses. */
+  /** A request's completion callback and buffer. */
   record Place(Submissions.Ended ended, ByteBuffer buffer) {}
 
   private final AtomicReferenceArray<Place> places;
   private final AtomicInteger taken = new AtomicInteger();
 
-  /** The next free place after each free one. */
+  /** The free list: for each free slot, the next free slot. */
   private final AtomicIntegerArray next;
 
   /**
-   * The first free place in the low half; the high half changes with each change, as the first may
-   * be taken and given back while another thread looks at its successor.
+   * The first free slot in the low 32 bits, and a version counter in the high 32 bits. The counter
+   * avoids the ABA problem, because the first slot may be taken and released while another thread
+   * reads its successor.
    */
   private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
 
@@ -39,7 +41,7 @@ final class Places {
     }
   }
 
-  /** The number of a place that was free, or -1. */
+  /** Stores a request in a free slot, and returns the slot's number, or -1 if no slot is free. */
   int take(Place place) {
     while (true) {
       long head = first.get();
@@ -55,14 +57,17 @@ final class Places {
     }
   }
 
-  /** What has this place, which is free again when {@link #free} is called. */
+  /**
+   * Removes and returns the request in a slot. The slot becomes available again when {@link #free}
+   * is called.
+   */
   Place get(int number) {
     Place place = places.getAndSet(number, null);
-    Invariant.check(place != null, "the request at place %d ended twice", number);
+    Invariant.check(place != null, "the request in slot %d completed twice", number);
     return place;
   }
 
-  /** Returns how many are still taken. */
+  /** Releases a slot, and returns the number of slots that are still in use. */
   int free(int number) {
     push(number);
     return taken.decrementAndGet();

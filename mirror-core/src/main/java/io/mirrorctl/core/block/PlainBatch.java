@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import java.util.ArrayList;
 import java.util.List;
 
-/** A batch for devices that begin their transfers themselves: see {@link Batch#onSubmit}. */
+/** A batch for devices that start their transfers themselves; see {@link Batch#onSubmit}. */
 final class PlainBatch implements Batch {
   private final List<Runnable> hooks = new ArrayList<>();
 
@@ -14,7 +14,7 @@ final class PlainBatch implements Batch {
 
   @Override
   public void onSubmit(Runnable begin) {
-    if (!hooks.contains(begin)) { // a few devices
+    if (!hooks.contains(begin)) { // The list is short, because there are few devices.
       hooks.add(begin);
     }
   }

@@ -4,36 +4,37 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * How a node gets rid of requests that wait for a disk server which only other nodes reach: it
- * names its {@link #lost} session, another node has the server {@link #cut} that session, and then
- * the first node may {@link #abandon} the requests.
+ * The operations with which a node disposes of requests that are waiting for a disk server that
+ * only other nodes can reach. The node reports its {@link #lost} session, another node has the
+ * server {@link #cut} that session, and the first node may then {@link #abandon} the requests.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public interface RemoteSessions {
 
   /**
-   * The device's last session, while it has no next one. Empty also if the server cannot tell
-   * sessions apart. Does not wait.
+   * Returns the device's last session while it has no newer session. Also returns empty if the
+   * server cannot distinguish sessions. Does not block.
    */
   Optional<LostSession> lost();
 
   /**
-   * Has the server end a session of another node, and the earlier ones of the same device. When
-   * this returns, none of their requests reaches the disk any more. Later sessions are not
-   * affected. Blocks for some seconds at most.
+   * Makes the server terminate a session of another node, and the earlier sessions of the same
+   * device. After this method returns, none of their requests reaches the disk. Later sessions are
+   * not affected. Blocks for at most a few seconds.
    *
-   * @throws IOException if that is not sure; at once if this device has no connection
+   * @throws IOException if the termination is not confirmed; thrown immediately if this device has
+   *     no connection
    */
   void cut(LostSession session) throws IOException;
 
   /**
-   * Fails all requests of the device, for good, unless its server answers again. Blocks for some
-   * seconds at most to find that out.
+   * Permanently fails all requests of the device, unless its server is responding again. Blocks for
+   * at most a few seconds to determine that.
    *
-   * @param cut from {@link #lost}; the server must have confirmed that it is cut
-   * @return false, with nothing changed, if the server answers, its name is unknown, or the device
-   *     has had a later session
+   * @param cut the session from {@link #lost}, whose termination the server must have confirmed
+   * @return false, with nothing changed, if the server responds, its host name cannot be resolved,
+   *     or the device has had a later session
    */
   boolean abandon(LostSession cut);
 }

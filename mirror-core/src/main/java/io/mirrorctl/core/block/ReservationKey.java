@@ -6,14 +6,16 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The key by which one life of a node is registered with a disk (docs/reference/formats.md). No two
- * lives have the same, so that what is done about an earlier one does not strike a later one.
+ * The key with which one incarnation of a node is registered with a disk
+ * (docs/reference/formats.md). Every incarnation has a different key, so that fencing an earlier
+ * incarnation does not affect a later one.
  *
- * @param cluster 19 bits of its id, which distinguish its keys from those of others
- * @param node its number, 1 to 1024
- * @param incarnation which life of it, 32 bits
- * @param busy whether it is just putting somebody out, or leaving
- * @param guards whether a node was fenced that may still be running
+ * @param cluster 19 bits of the cluster's ID, which distinguish its keys from those of other
+ *     clusters
+ * @param node the node's number, from 1 to 1024
+ * @param incarnation the node's incarnation number, in 32 bits
+ * @param busy whether the node is currently fencing another node, or unregistering
+ * @param guards whether a node that may still be running has been fenced
  */
 public record ReservationKey(
     int cluster, int node, long incarnation, boolean busy, boolean guards) {
@@ -26,16 +28,19 @@ public record ReservationKey(
 
   public ReservationKey {
     checkArgument(node >= 1 && node <= HIGHEST_NODE, "node %s is not in 1..1024", node);
-    checkArgument(incarnation >= 0 && incarnation <= INCARNATIONS, "incarnation %s", incarnation);
+    checkArgument(
+        incarnation >= 0 && incarnation <= INCARNATIONS,
+        "incarnation %s is out of range",
+        incarnation);
   }
 
-  /** That of a life of a node. */
+  /** Returns the key of a node's incarnation. */
   public static ReservationKey of(UUID cluster, int node, long incarnation) {
     long id = cluster.getMostSignificantBits() ^ cluster.getLeastSignificantBits();
     return new ReservationKey((int) (id >>> CLUSTER_AT), node, incarnation, false, false);
   }
 
-  /** As disks know it; never 0, which stands for none. */
+  /** Returns the key as the disk stores it. It is never 0, which means no key. */
   long number() {
     return (long) cluster << CLUSTER_AT
         | (long) node << NODE_AT
@@ -44,13 +49,13 @@ public record ReservationKey(
         | incarnation;
   }
 
-  /** Whether a key on a disk is of a node of the same cluster. */
+  /** Returns whether a key on a disk belongs to a node of the same cluster. */
   boolean isKin(long number) {
     int other = nodeOf(number);
     return number >>> CLUSTER_AT == cluster && other >= 1 && other <= HIGHEST_NODE;
   }
 
-  /** The key of this number, which is of the same cluster. */
+  /** Decodes a key that belongs to the same cluster. */
   ReservationKey kin(long number) {
     return new ReservationKey(
         cluster,
@@ -73,9 +78,9 @@ public record ReservationKey(
   }
 
   /**
-   * Whether it is of one of these lives.
+   * Returns whether this key belongs to one of the given incarnations or an earlier one.
    *
-   * @param last numbers of nodes, each with the last incarnation that is meant
+   * @param last a map from node number to the last incarnation that matches
    */
   boolean isUpTo(Map<Integer, Long> last) {
     return incarnation <= last.getOrDefault(node, -1L);

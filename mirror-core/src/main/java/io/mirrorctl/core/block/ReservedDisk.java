@@ -18,35 +18,36 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Collectors;
 
 /**
- * A SCSI or NVMe disk that takes writes only of the nodes that are registered with it, by a
- * persistent reservation that all of them hold (docs/protocols/fencing.md). A dead node's
- * registration is taken away, and what it had under way is ended with it.
+ * A SCSI or NVMe disk that accepts writes only from registered nodes, through a persistent
+ * reservation that all of them hold (docs/protocols/fencing.md). A dead node's registration is
+ * removed, which also aborts its requests in flight.
  *
- * <p>A node is registered from the opening to the closing, and reserves the disk before it first
- * writes there: until then, other users of the disk are not disturbed. Before that write, the node
- * that opens the disk must check that its cluster still counts on the node: a node that slept may
- * register when the others have fenced it already.
+ * <p>A node is registered from opening the disk until closing it. It reserves the disk only before
+ * its first write, so other users of the disk are unaffected until then. Before that write, the
+ * node that opens the disk must check that it is still a member of its cluster, because a stalled
+ * node may register after the other nodes have already fenced it.
  *
- * <p>Once somebody was put out, the reservation does not end any more when all nodes leave, as he
- * may still run: the last of them stays registered.
+ * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
+ * fenced node may still be running. The last node stays registered for this purpose.
  *
- * <p>Failure: once this node is fenced its writes fail with kind {@link IoFailure#BUSY}. It never
- * registers again by itself.
+ * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. It never
+ * registers again automatically.
  *
- * <p>Not covered: a node that dies while it fences another one, whose requests stay in the disk for
- * longer than a session timeout; an NVMe disk that goes on with a command that it was to abort,
- * which the standard allows; keys that an operator removes while nodes use the disk; a cloned host
- * that registers after its twin was fenced, or under the same node name.
+ * <p>The following cases are not covered: a node that dies while fencing another node whose
+ * requests stay in the disk for longer than a session timeout; an NVMe disk that continues a
+ * command that it was asked to abort, which the standard allows; keys that an operator removes
+ * while nodes use the disk; and a cloned host that registers after its twin was fenced, or under
+ * the same node name.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class ReservedDisk implements FencingDevice {
-  /** So long one call of {@link #fence} waits for what others are doing. */
+  /** How long one call of {@link #fence} waits for the operations of other nodes. */
   private static final Duration PATIENCE = Duration.ofSeconds(5);
 
   private static final Duration PAUSE = Duration.ofMillis(50);
 
-  /** Nobody has it: all nodes have a number. */
+  /** A key that no node has, because every node's key contains a nonzero node number. */
   private static final long NOBODYS = 1;
 
   private final KernelDisk disk;
@@ -56,7 +57,7 @@ public final class ReservedDisk implements FencingDevice {
   private final ReentrantLock turn = new ReentrantLock();
   private final Set<DeviceFeature> features;
 
-  /** As the disk knows it; changed by the thread that has the turn. */
+  /** This node's key as the disk has it. Changed only by the thread that holds {@link #turn}. */
   private volatile ReservationKey own;
 
   /** Whether this node has ensured that only registered nodes can write. */
@@ -77,18 +78,20 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Opens a disk, for this process alone on this host, and registers this node.
+   * Opens a disk exclusively on this host, and registers this node.
    *
-   * @param own no other life of any node has it
-   * @throws DeviceException saying what to do, if the disk cannot keep dead nodes out, of kind
-   *     {@link IoFailure#NOT_SUPPORTED}, or others have it, of kind {@link IoFailure#BUSY}
+   * @param own this node's key, which no other incarnation of any node has
+   * @throws DeviceException of kind {@link IoFailure#NOT_SUPPORTED} if the disk cannot fence dead
+   *     nodes, or {@link IoFailure#BUSY} if others are using it; the message explains what to do
    */
   public static ReservedDisk open(Path path, ReservationKey own, Env env) throws IOException {
     checkWhole(path);
     return of(FileDevice.open(path, new DeviceAccess.Exclusive()), own, env);
   }
 
-  /** The same with a disk that is open already, and is closed if this fails. */
+  /**
+   * Like {@link #open}, for a disk that is already open. The disk is closed if this method fails.
+   */
   public static ReservedDisk of(KernelDisk disk, ReservationKey own, Env env) throws IOException {
     try {
       return register(disk, own, env);
@@ -99,7 +102,10 @@ public final class ReservedDisk implements FencingDevice {
     }
   }
 
-  /** A reservation is for the whole disk, and for the way by which it was made. */
+  /**
+   * Rejects anything but a whole, directly attached disk. A reservation applies to the whole disk,
+   * and to the path through which it was made.
+   */
   private static void checkWhole(Path path) throws DeviceException {
     FileStatus file = FileStatus.of(path);
     Path device = Path.of("/sys/dev/block", file.deviceMajor() + ":" + file.deviceMinor());
@@ -108,19 +114,21 @@ public final class ReservedDisk implements FencingDevice {
     }
     if (Files.exists(device.resolve("partition"))) {
       throw cannot(
-          path.toString(), "it is a partition, and reservations are for whole disks; use those");
+          path.toString(),
+          "it is a partition, and reservations are for whole disks; use the whole disk");
     }
     if (Files.exists(device.resolve("dm"))) {
       throw cannot(
           path.toString(),
-          "it is made by the device mapper, which does not register paths that come later (multipath)");
+          "it is a device mapper device, which does not register paths that are added"
+              + " later (multipath)");
     }
   }
 
   private static DeviceException cannot(String name, String why) {
     return new DeviceException(
         IoFailure.NOT_SUPPORTED,
-        "%s cannot keep dead nodes out by reservations: %s; --fence exec:CMD works with every disk"
+        "%s cannot fence dead nodes with reservations: %s; --fence exec:CMD works with every disk"
             .formatted(name, why));
   }
 
@@ -133,13 +141,13 @@ public final class ReservedDisk implements FencingDevice {
       checkKin(name, own, keys);
       if (reservations.lacksType()) {
         throw new DeviceException(
-            IoFailure.NOT_SUPPORTED, "it has none that all registered hosts hold");
+            IoFailure.NOT_SUPPORTED, "it has no reservation type that all registered hosts hold");
       }
       boolean guards = keys.stream().map(own::kin).anyMatch(ReservationKey::guards);
       var reserved = new ReservedDisk(disk, reservations, guards ? own.guarding() : own, env);
       disk.atEnd(reserved::leave);
       reservations.register(reserved.own);
-      // better now than when somebody is dead
+      // Test preemption now, rather than when a node has died.
       var _ = reservations.preempt(reserved.own.number(), NOBODYS);
       return reserved;
     } catch (DeviceException e) {
@@ -168,7 +176,10 @@ public final class ReservedDisk implements FencingDevice {
     }
   }
 
-  /** Nothing of this node is under way any more: nobody has to fence it here. */
+  /**
+   * Unregisters this node once it has no requests in flight, so that no other node has to fence it
+   * on this disk.
+   */
   private void leave(DiskCalls calls) {
     try {
       var last = new DiskReservations(disk.name(), calls);
@@ -177,13 +188,16 @@ public final class ReservedDisk implements FencingDevice {
         env.sleep(PAUSE.plusMillis(env.random().nextLong(PAUSE.toMillis())));
       }
     } catch (DeviceException e) {
-      // the others take the key away, or this node's next life does
+      // The other nodes, or this node's next incarnation, will remove the key.
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  /** Of the nodes that know that a node was fenced, one stays registered; they leave one by one. */
+  /**
+   * Tries to unregister this node, and returns whether it has finished. One of the nodes that know
+   * of a fenced node must stay registered, so they leave one at a time.
+   */
   private boolean hasLeft(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
     if (!own.guards()) {
@@ -191,7 +205,7 @@ public final class ReservedDisk implements FencingDevice {
       return true;
     }
     if (!last.change(own.number(), leaving.number())) {
-      return true; // it is fenced
+      return true; // This node has been fenced.
     }
     List<ReservationKey> others = kin(last);
     others.remove(leaving);
@@ -237,7 +251,7 @@ public final class ReservedDisk implements FencingDevice {
       while (!areOut(victims)) {
         if (env.millis() - began > PATIENCE.toMillis()) {
           throw new DeviceException(
-              IoFailure.BUSY, disk.name() + ": another node is still putting a dead one out");
+              IoFailure.BUSY, disk.name() + ": another node is still fencing a dead node");
         }
         env.sleep(PAUSE);
       }
@@ -245,16 +259,16 @@ public final class ReservedDisk implements FencingDevice {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException)
-          new InterruptedIOException("interrupted while a node is fenced").initCause(e);
+          new InterruptedIOException("interrupted while fencing a node").initCause(e);
     } finally {
       turn.unlock();
     }
   }
 
   /**
-   * Goes a step; whether none of the victims can write any more, and nothing of them is under way.
-   * A key that has gone does not say the latter, as the node that removed it may still wait for
-   * that: its own key shows that it is waiting.
+   * Performs one step of fencing, and returns whether the victims can no longer write and have no
+   * requests in flight. A removed key does not prove the latter, because the node that removed it
+   * may still be waiting for those requests. That node's own key shows that it is waiting.
    */
   private boolean areOut(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
@@ -277,7 +291,8 @@ public final class ReservedDisk implements FencingDevice {
     if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
       become(own.guarding());
     }
-    if (reserved) { // and is, whatever became of it
+    if (reserved) { // Ensure that the disk is still reserved, whatever has happened to the
+                    // reservation.
       checkRegistered(reservations.reserve(own.number()));
     }
     return true;
@@ -322,12 +337,15 @@ public final class ReservedDisk implements FencingDevice {
     if (!done) {
       throw new DeviceException(
           IoFailure.BUSY,
-          "%s: this node is not registered with the disk any more, or somebody else has reserved it; if nobody has, run mirrorctl eject NODE with this node's name on another one, and it comes back registered"
+          ("%s: this node is not registered with the disk any more, or another host has"
+                  + " reserved it; if no other host has, run mirrorctl eject NODE with this"
+                  + " node's name on another node, and this node will register again when it"
+                  + " rejoins")
               .formatted(disk.name()));
     }
   }
 
-  /** Before every request: nodes that died are put out first. */
+  /** Fences any pending dead nodes. Called before every request. */
   private void settle() throws IOException {
     if (owed.any()) {
       putOut(owed.owed());

@@ -12,8 +12,8 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * What a SCSI disk reports about its reservations, by PERSISTENT RESERVE IN and {@code SG_IO}:
- * before Linux 6.19 its drivers do not report which keys are registered.
+ * Reads the reservation state of a SCSI disk with PERSISTENT RESERVE IN through {@code SG_IO},
+ * because before Linux 6.19 the drivers do not report the registered keys.
  */
 final class ScsiKeys {
   private static final ValueLayout.OfInt WORD = JAVA_INT_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);
@@ -25,7 +25,7 @@ final class ScsiKeys {
   private static final byte READ_KEYS = 0;
   private static final byte REPORT_CAPABILITIES = 2;
 
-  /** TMV: the mask of types is valid. */
+  /** The TMV bit, which indicates that the mask of supported types is valid. */
   private static final int TYPES_ARE_TOLD = 0x80;
 
   private static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 0x80;
@@ -38,7 +38,7 @@ final class ScsiKeys {
     this.disk = disk;
   }
 
-  /** Those of all hosts that are registered. */
+  /** Returns the keys of all registered hosts. */
   Set<Long> read() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment keys = arena.allocate(BYTES, 8);
@@ -56,7 +56,7 @@ final class ScsiKeys {
     }
   }
 
-  /** Whether the disk says that it has no reservations of the type that is needed. */
+  /** Returns whether the disk reports that it does not support the required reservation type. */
   boolean lacksType() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment capabilities = arena.allocate(HEADER_BYTES, 8);

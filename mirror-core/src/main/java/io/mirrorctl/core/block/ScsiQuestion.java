@@ -8,7 +8,7 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 
-/** A command by which a SCSI disk describes itself, sent by {@code SG_IO}. */
+/** Sends a command that reads information from a SCSI disk, through {@code SG_IO}. */
 final class ScsiQuestion {
   static final long SG_IO = 0x2285;
 
@@ -17,17 +17,18 @@ final class ScsiQuestion {
   private static final int FROM_DEVICE = -3;
   private static final int CHECK_CONDITION = 2;
 
-  /** As often as a disk may have something to report first. */
+  /** The maximum number of attempts, because a disk may first have several conditions to report. */
   private static final int TRIES = 5;
 
   private ScsiQuestion() {}
 
   /**
-   * What became of it.
+   * The outcome of a command.
    *
-   * @param result of the ioctl: minus the errno if the kernel does not send it
-   * @param status of SCSI
-   * @param transport what the kernel says of the way to the disk
+   * @param result the ioctl's result, which is the negated errno if the kernel did not send the
+   *     command
+   * @param status the SCSI status
+   * @param transport the host status, which the kernel reports for the path to the disk
    */
   record Outcome(int result, int status, int transport) {
     boolean isAnswered() {
@@ -36,9 +37,9 @@ final class ScsiQuestion {
   }
 
   /**
-   * Asks, and waits for the answer.
+   * Sends a command and waits for the response.
    *
-   * @param into for the answer
+   * @param into the buffer for the response
    */
   static Outcome ask(DiskCalls disk, byte[] command, MemorySegment into) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
@@ -62,19 +63,21 @@ final class ScsiQuestion {
     }
   }
 
-  /** What a SCSI disk says in its answer to READ CAPACITY (16), besides its size. */
+  /** The information other than the size in a SCSI disk's response to READ CAPACITY (16). */
   static final class ScsiCapacity {
     private static final int BYTES = 32;
     private static final int AT_PROVISIONING = 14;
 
-    /** LBPME and LBPRZ: blocks can be unmapped, and read as zeroes then. */
+    /**
+     * The LBPME and LBPRZ bits, which indicate that blocks can be unmapped and then read as zeroes.
+     */
     private static final int UNMAPPED_ARE_ZERO = 0xc0;
 
     private ScsiCapacity() {}
 
     /**
-     * Whether it promises that what it has unmapped reads as zeroes. For SATA disks Linux answers,
-     * and says so only of models that are known to keep that promise.
+     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For SATA disks Linux
+     * generates the response, and reports the guarantee only for models that are known to honor it.
      */
     static boolean promisesZeroes(DiskCalls disk) {
       byte[] command = new byte[16];

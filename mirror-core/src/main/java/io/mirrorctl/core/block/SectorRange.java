@@ -3,41 +3,44 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * A half-open range of sectors of 512 bytes.
+ * A half-open range of 512-byte sectors.
  *
- * @param start first sector
- * @param end first sector past the range; equal to start if empty
+ * @param start the first sector
+ * @param end the first sector past the range; equal to start if the range is empty
  */
 public record SectorRange(long start, long end) {
 
-  /** Bytes in a sector, always: the unit of md metadata, whatever a disk's own sector size. */
+  /**
+   * The size of a sector in bytes. This is the fixed unit of md metadata, regardless of a disk's
+   * own sector size.
+   */
   public static final int SECTOR_BYTES = 512;
 
   public SectorRange {
     checkArgument(start >= 0 && start <= end, "bad range %s..%s", start, end);
   }
 
-  /** The range of {@code length} sectors from {@code start}. */
+  /** Returns the range of {@code length} sectors that begins at {@code start}. */
   public static SectorRange ofLength(long start, long length) {
     return new SectorRange(start, start + length);
   }
 
-  /** The smallest range that holds these bytes. */
+  /** Returns the smallest range that contains the given bytes. */
   public static SectorRange coveringBytes(long offset, long length) {
     return new SectorRange(offset / SECTOR_BYTES, Math.ceilDiv(offset + length, SECTOR_BYTES));
   }
 
-  /** Sectors in the range. */
+  /** Returns the number of sectors in the range. */
   public long length() {
     return end - start;
   }
 
-  /** Bytes from the start of the device. */
+  /** Returns the range's byte offset from the start of the device. */
   public long startBytes() {
     return start * SECTOR_BYTES;
   }
 
-  /** Bytes in the range. */
+  /** Returns the number of bytes in the range. */
   public long lengthBytes() {
     return length() * SECTOR_BYTES;
   }
@@ -46,23 +49,28 @@ public record SectorRange(long start, long end) {
     return start == end;
   }
 
-  /** Whether both ranges share a sector. */
+  /** Returns whether the two ranges have a sector in common. */
   public boolean overlaps(SectorRange other) {
     return start < other.end && other.start < end;
   }
 
-  /** Whether every sector of the other range is in this one. */
+  /** Returns whether this range contains every sector of the other range. */
   public boolean contains(SectorRange other) {
     return start <= other.start && other.end <= end;
   }
 
-  /** The sectors in both ranges; empty at the larger start if there are none. */
+  /**
+   * Returns the sectors that are in both ranges. If there are none, returns an empty range at the
+   * larger start.
+   */
   public SectorRange intersection(SectorRange other) {
     long from = Math.max(start, other.start);
     return new SectorRange(from, Math.max(from, Math.min(end, other.end)));
   }
 
-  /** As {@code start..last}, both inclusive, the way mdadm's users write it. */
+  /**
+   * Returns the range as {@code start..last}, with both ends inclusive, as mdadm users write it.
+   */
   @Override
   public String toString() {
     return isEmpty() ? "empty at " + start : start + ".." + (end - 1);

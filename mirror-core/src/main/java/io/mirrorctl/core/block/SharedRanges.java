@@ -1,17 +1,17 @@
 package io.mirrorctl.core.block;
 
 /**
- * The ranges of a device on which several nodes order their requests. The node that has a range
- * carries out requests there at once. Any other one has to wait until the range is handed over,
- * which costs more than a small request itself.
+ * The ranges of a device in which several nodes serialize their requests. The node that owns a
+ * range executes requests in it immediately. Any other node has to wait until ownership is
+ * transferred, which costs more than a small request itself.
  *
- * <p>Nothing here grants anything: a request that comes later may have to wait all the same.
+ * <p>These methods give only hints and grant nothing, so a later request may still have to wait.
  *
- * <p>Threading: safe from any thread; nothing here waits.
+ * <p>Threading: thread-safe; no method blocks.
  */
 public interface SharedRanges {
 
-  /** Those of a device whose requests are not ordered with those of other nodes. */
+  /** The ranges of a device whose requests are not serialized with those of other nodes. */
   SharedRanges NONE =
       new SharedRanges() {
         @Override
@@ -28,33 +28,37 @@ public interface SharedRanges {
         public void takeNext(long offset, long length) {}
       };
 
-  /** What becomes of a request that another node sends to this one. */
+  /** The decision on a request that another node forwards to this node. */
   enum Visit {
-    /** This node does not have the ranges. */
+    /** This node does not own the ranges. */
     REFUSED,
     SERVED,
-    /** The same, and from now on the other node had better have the ranges itself. */
+    /** The request is served, but the other node should own the ranges from now on. */
     LAST
   }
 
-  /** Whether this node has none of the ranges, and is not about to get one. */
+  /** Returns whether this node owns none of the ranges and is not about to acquire any. */
   boolean areElsewhere(long offset, long length);
 
   /**
-   * Another node wants to have a request carried out here; it is begun next, if this node has the
-   * ranges.
+   * Decides on a request that another node wants to have executed here. If this node owns the
+   * ranges, the request is started next.
    */
   Visit visit(long offset, long length, boolean writes);
 
-  /** The next request here takes the ranges, after {@link Visit#LAST} from another node. */
+  /**
+   * Makes the next request on this node acquire the ranges, after another node has replied with
+   * {@link Visit#LAST}.
+   */
   void takeNext(long offset, long length);
 
   /**
-   * Another node has carried out a write for this one that is not durable yet. The next flush of
-   * the device answers for it as for a write of its own.
+   * Records that another node has executed a write for this node that is not yet durable. The
+   * device's next flush covers that write as if it were the device's own.
    *
-   * @return false if it cannot, as the device has been out of use since {@link BlockDevice#ranges}
-   *     returned this: the write has to be repeated here
+   * @return false if that is impossible because the device has been out of use since {@link
+   *     BlockDevice#ranges} returned this object, in which case the write must be repeated on this
+   *     node
    */
   default boolean adoptWrite() {
     return true;

@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 import java.util.regex.Pattern;
 
-/** Text as one word of a command line that people copy. */
+/** Quotes text as a single shell word, for command lines that users copy. */
 public final class ShellWord {
   private static final Pattern PLAIN = Pattern.compile("[A-Za-z0-9_@%+=:,./-]+");
 

@@ -13,11 +13,12 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 
 /**
- * Files that are read and written as a whole: settings, keys, passwords, states. What is no such
- * file, a disk or {@code /dev/zero} say, costs no more memory than one.
+ * Reads and writes small files as a whole, such as settings, keys, passwords and state. Reading
+ * something else by mistake, such as a disk or {@code /dev/zero}, uses no more memory than a small
+ * file.
  */
 public final class SmallFile {
-  /** The most that is read. */
+  /** The maximum size of a file that can be read. */
   public static final int MOST_BYTES = 1 << 20;
 
   private static final String BYTE_ORDER_MARK = "\uFEFF";
@@ -25,10 +26,10 @@ public final class SmallFile {
   private SmallFile() {}
 
   /**
-   * All bytes of a file.
+   * Reads all bytes of a file.
    *
-   * @throws IOException if it cannot be read, or has more than {@link #MOST_BYTES}; the message
-   *     does not name the file then
+   * @throws IOException if the file cannot be read, or is larger than {@link #MOST_BYTES}, in which
+   *     case the message does not name the file
    */
   public static byte[] read(Path file) throws IOException {
     try (InputStream in = Files.newInputStream(file)) {
@@ -41,24 +42,28 @@ public final class SmallFile {
   }
 
   /**
-   * A file as text.
+   * Reads a file as text.
    *
-   * @throws CharacterCodingException if it is not in UTF-8
-   * @throws IOException as {@link #read}
+   * @throws CharacterCodingException if the file is not valid UTF-8
+   * @throws IOException as for {@link #read}
    */
   public static String readText(Path file) throws IOException {
     return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(read(file))).toString();
   }
 
-  /** The only line of a text, without what editors put before and after it. */
+  /**
+   * Returns a single-line text without the byte order mark and trailing line breaks that editors
+   * add.
+   */
   public static String onlyLine(String text) {
     String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
     return CharMatcher.anyOf("\r\n").trimTrailingFrom(line);
   }
 
   /**
-   * Gives a file other content, or makes it. It has the old content or the new one at any time, and
-   * lastingly the new one when this returns. Uses the name with {@code .new} appended.
+   * Atomically replaces or creates a file. The file always has either its old or its new content,
+   * and the new content is durable when this method returns. The temporary file has the same name
+   * with {@code .new} appended.
    */
   public static void replace(Path file, byte[] content) throws IOException {
     Path fresh = file.resolveSibling(file.getFileName() + ".new");
@@ -78,7 +83,7 @@ public final class SmallFile {
     flushDirectory(file);
   }
 
-  /** Deletes a file, if it is there; it does not come back when this has returned. */
+  /** Deletes a file if it exists. The deletion is durable when this method returns. */
   public static void delete(Path file) throws IOException {
     if (Files.deleteIfExists(file)) {
       flushDirectory(file);

@@ -10,30 +10,35 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Direct I/O that is handed to the kernel many requests at a time, by Linux AIO. One thread
- * delivers the completions, except those that a thread {@linkplain Batch#submitAndTell waits for}
+ * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One thread delivers
+ * the completions, except those that a submitting thread {@linkplain Batch#submitAndTell waits for}
  * itself.
  *
- * <p>A killed process is gone only when the kernel has ended what it was handed, so locks on files
- * outlast every write.
+ * <p>A killed process does not disappear until the kernel has completed its submitted requests, so
+ * its file locks outlast all of its writes.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class Submissions implements Closeable {
   private static final System.Logger LOG = System.getLogger(Submissions.class.getName());
 
   /**
-   * Requests of this process that may be under way. A host has 65,536 for all by default, and may
-   * have fewer left.
+   * The maximum number of requests in flight in this process. By default a host allows 65,536 for
+   * all processes together, and fewer may be left.
    */
   private static final int MOST = 2048;
 
   private static final int FEWEST = 128;
 
-  /** Longest wait for a second end, in nanoseconds: a mirrored write has two at about one time. */
+  /**
+   * The maximum wait for a second completion, in nanoseconds. A mirrored write produces two
+   * completions at about the same time.
+   */
   private static final long PATIENCE_NANOS = 200_000;
 
-  /** So long a thread waits for what it has begun itself; few requests take longer. */
+  /**
+   * How long a thread waits for the requests that it submitted itself. Few requests take longer.
+   */
   private static final long SOON_NANOS = 20_000_000;
 
   private final AioContext.Listener ends = this::end;
@@ -43,26 +48,29 @@ public final class Submissions implements Closeable {
   private final Env env;
   private volatile boolean closing;
 
-  /** That of the process once it is wanted: simulations never take any of the host's. */
+  /**
+   * The process-wide instance, once it has been needed. Simulations therefore never use the host's
+   * AIO capacity.
+   */
   private static volatile Optional<Submissions> begun = Optional.empty();
 
   private final Places places;
 
-  /** Batches that are being handed over, to several files that may hold their threads. */
+  /** The batches that are being submitted to several files that may block their threads. */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
-  /** Hears of the end of one request. */
+  /** A callback for the completion of one request. */
   interface Ended {
-    /** The result is a number of bytes, or minus the errno. */
+    /** Called with the number of bytes transferred, or the negated errno. */
     void ended(int result);
   }
 
-  /** What {@link #tellSome} has left of the ends. */
+  /** The completions that remain after {@link #tellSome}. */
   enum Rest {
     NOTHING,
-    /** For its next call. */
+    /** More completions remain for the next call. */
     MORE,
-    /** Another thread waits for them. */
+    /** Another thread waits for the remaining completions. */
     TOLD_ELSEWHERE
   }
 
@@ -73,10 +81,10 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Begins, with a thread of its own.
+   * Starts an engine with its own completion thread.
    *
-   * @throws DeviceException if this host refuses Linux AIO or a thread, or has promised all of it
-   *     to others
+   * @throws DeviceException if this host does not allow Linux AIO or a new thread, or other
+   *     programs have used up its AIO capacity
    */
   public static Submissions start(Env env) throws DeviceException {
     var submissions = new Submissions(largest(), env);
@@ -90,45 +98,52 @@ public final class Submissions implements Closeable {
     return submissions;
   }
 
-  /** One for as many requests as the host has left. */
+  /** Creates the largest context for which the host has capacity left. */
   private static AioContext largest() throws DeviceException {
     for (int requests = MOST; requests > FEWEST; requests /= 2) {
       try {
         return new AioContext(requests);
       } catch (DeviceException refused) {
-        LOG.log(Level.DEBUG, "Linux AIO for {0} requests: {1}", requests, refused.getMessage());
+        LOG.log(
+            Level.DEBUG,
+            "cannot set up Linux AIO for {0} requests: {1}",
+            requests,
+            refused.getMessage());
       }
     }
     return new AioContext(FEWEST);
   }
 
-  /** An empty batch, for threads that must not be held. */
+  /** Returns an empty batch for threads that must not block. */
   public Batch batch() {
     return new AioBatch(this, false);
   }
 
   /**
-   * An empty batch that takes writes to files, too: its {@link Batch#submit} may return only when a
-   * file system is not frozen any more. All that goes to other disks begins meanwhile, if {@link
-   * #helpHeld} is called now and then.
+   * Returns an empty batch that also accepts writes to files. Its {@link Batch#submit} may block
+   * for as long as a file system is frozen. Requests to other disks still start in the meantime,
+   * provided that {@link #helpHeld} is called periodically.
    */
   public Batch batchThatMayWait() {
     return new AioBatch(this, true);
   }
 
-  /** That of the whole process; empty if this host refuses Linux AIO. */
+  /** Returns the process-wide engine, or empty if this host does not allow Linux AIO. */
   public static Optional<Submissions> ofProcess() {
     return Shared.ALL;
   }
 
-  /** Why there is none {@linkplain #ofProcess of the process}; empty if there is one. */
+  /**
+   * Returns the reason why there is no {@linkplain #ofProcess process-wide engine}, or empty if
+   * there is one.
+   */
   public static Optional<String> refusal() {
     return Shared.REFUSAL;
   }
 
   /**
-   * Helps threads that have been blocked at one disk since the last call: begins what they have yet
-   * to submit, and delivers the completions that they would deliver themselves.
+   * Assists threads that have been blocked by one disk since the last call. It submits their
+   * remaining requests, and delivers the completions that they would deliver themselves.
    */
   public void helpHeld() {
     for (AioBatch held : submitting) {
@@ -151,7 +166,7 @@ public final class Submissions implements Closeable {
     }
   }
 
-  /** As {@link #helpHeld} for the process, if it has handed anything to disks together yet. */
+  /** Calls {@link #helpHeld} on the process-wide engine, if that engine has been started. */
   public static void helpHeldOfProcess() {
     begun.ifPresent(Submissions::helpHeld);
   }
@@ -160,7 +175,7 @@ public final class Submissions implements Closeable {
     return submitting;
   }
 
-  /** That of the whole process, which lasts as long. */
+  /** The holder of the process-wide engine, which lasts as long as the process. */
   private static final class Shared {
     private static final Optional<Submissions> ALL;
     private static final Optional<String> REFUSAL;
@@ -170,7 +185,7 @@ public final class Submissions implements Closeable {
       try {
         begun = Optional.of(start(Env.system()));
         LOG.log(Level.INFO, "disk I/O by Linux AIO");
-      } catch (DeviceException e) { // thrown on, it would keep the process from all I/O for good
+      } catch (DeviceException e) { // Rethrowing would permanently prevent all I/O in this process.
         refusal = Optional.of(e.getMessage());
         LOG.log(Level.WARNING, "disk I/O by threads, as Linux AIO is refused: {0}", e.getMessage());
       }
@@ -186,10 +201,10 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * The calling thread's own batch, to be left empty. That of a virtual thread, which lives for one
-   * task, is not for files.
+   * Returns the calling thread's own batch, which must be left empty after use. A virtual thread
+   * lives for only one task, so its batch does not support files.
    *
-   * @return empty if this host refuses Linux AIO
+   * @return the batch, or empty if this host does not allow Linux AIO
    */
   public static Optional<Batch> ofThread() {
     return Thread.currentThread().isVirtual()
@@ -198,24 +213,28 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Another batch of the calling thread, to be left empty, as of {@link #batchThatMayWait}; where
-   * there is none of that kind it is not for files.
+   * Returns the calling thread's own batch of the kind that {@link #batchThatMayWait} creates,
+   * which must be left empty after use. If that kind is unavailable, the batch does not support
+   * files.
    */
   public static Batch ofThreadThatMayWait() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.PATIENT.get();
   }
 
-  /** The context for requests whose completions this object's thread delivers. */
+  /** Returns the context for requests whose completions the engine's thread delivers. */
   AioContext common() {
     return common;
   }
 
-  /** The contexts for requests whose own thread delivers their completions. */
+  /** Returns the contexts for requests whose submitting thread delivers their completions. */
   OwnContexts own() {
     return own;
   }
 
-  /** The contexts for requests whose own thread delivers completions while it submits more. */
+  /**
+   * Returns the contexts for requests whose submitting thread delivers completions while it submits
+   * more.
+   */
   OwnContexts busy() {
     return busy;
   }
@@ -224,12 +243,15 @@ public final class Submissions implements Closeable {
     return places;
   }
 
-  /** A request has ended, or was never begun. Throws nothing, as others' ends follow. */
+  /**
+   * Completes a request that has finished or was never started. Never throws, because other
+   * completions follow.
+   */
   void end(int place, int result) {
     try {
       places.get(place).ended().ended(result);
     } catch (RuntimeException | Error e) {
-      Burst.report("the end of a request", e);
+      Burst.report("the completion callback of a request failed", e);
     }
     if (places.free(place) == 0 && closing) {
       synchronized (places) {
@@ -249,8 +271,9 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Delivers the completions of what the calling thread has submitted to a context of its own. If
-   * some take long, another thread waits for them, so that no disk holds this one.
+   * Delivers the completions of the requests that the calling thread has submitted to its own
+   * context. If some take long, another thread waits for them, so that no disk blocks the calling
+   * thread.
    */
   void tellOwn(AioContext context, OwnContexts from) {
     if (context.tellAll(SOON_NANOS, ends)) {
@@ -261,16 +284,16 @@ public final class Submissions implements Closeable {
   }
 
   /**
-   * Delivers some completions of what the calling thread has in one of {@link #busy}. If none comes
-   * in time, another thread waits for them.
+   * Delivers some completions of the requests that the calling thread has submitted to one of the
+   * {@link #busy} contexts. If none arrives in time, another thread waits for them.
    *
-   * @param nanos how long to wait for one
-   * @return what is left; unless there is more for the next call, the context is not the caller's
-   *     any more
+   * @param nanos how long to wait for a completion
+   * @return what remains; unless more completions remain for the next call, the caller no longer
+   *     owns the context
    */
   Rest tellSome(AioContext context, long nanos) {
     int all = context.underWay();
-    // only a thread that has nothing else to do may wait for several
+    // Only a thread that has nothing else to do may wait for several completions.
     int wanted = nanos > PATIENCE_NANOS ? EndsTogether.of(all) : 1;
     int told = wanted > 1 ? context.tell(wanted, PATIENCE_NANOS, ends) : 0;
     if (told == 0 && all > 0) {
@@ -287,7 +310,7 @@ public final class Submissions implements Closeable {
     return Rest.TOLD_ELSEWHERE;
   }
 
-  /** Has another thread wait for the ends of all that is under way in the context. */
+  /** Makes another thread deliver the completions of all requests in flight in the context. */
   void tellElsewhere(AioContext context, OwnContexts from) {
     env.ioWhenPossible(() -> {
       boolean _ = context.tellAll(0, ends);
@@ -295,7 +318,7 @@ public final class Submissions implements Closeable {
     });
   }
 
-  /** Waits until nothing is under way any more. Nobody starts anything from then on. */
+  /** Waits until no request is in flight. No request may be started after this method is called. */
   @Override
   public void close() {
     closing = true;
@@ -314,27 +337,32 @@ public final class Submissions implements Closeable {
     }
     own.close();
     busy.close();
-    common.destroy(); // ends the thread
+    common.destroy(); // This stops the completion thread.
   }
 
   /**
-   * How many ends of requests to wait for at a time. A mirrored write has two at about one time,
-   * and with many requests, a few ends are delivered at the cost of one. But requests to a slow
-   * disk count too, and may have no end for long: after each wait in vain more ends are delivered
-   * as they come.
+   * Decides how many completions to wait for at a time. A mirrored write produces two completions
+   * at about the same time, and with many requests in flight, several completions can be delivered
+   * for the cost of one. However, requests to a slow disk count too and may not complete for a long
+   * time. After each wait that times out, more completions are therefore delivered individually.
    *
-   * <p>Threading: used by one thread.
+   * <p>Threading: confined to one thread.
    */
   static final class EndsTogether {
-    /** Of so many waits, one is tried however often they are in vain. */
+    /**
+     * The maximum number of consecutive coalescing waits that are skipped, however often they time
+     * out.
+     */
     private static final int MOST_LEFT_OUT = 1023;
 
-    /** How many waits are left out after the next one in vain. */
+    /** The number of coalescing waits to skip after the next timeout. */
     private int caution = 1;
 
     private int leftOut;
 
-    /** The number to wait for now, of so many requests under way. */
+    /**
+     * Returns the number of completions to wait for now, given the number of requests in flight.
+     */
     int wanted(int requests) {
       int wanted = of(requests);
       if (wanted > 1 && leftOut > 0) {
@@ -344,7 +372,7 @@ public final class Submissions implements Closeable {
       return wanted;
     }
 
-    /** Hears how many came of those that were waited for. */
+    /** Records how many of the awaited completions arrived. */
     void came(int wanted, int count) {
       if (wanted <= 1) {
         return;
@@ -357,7 +385,10 @@ public final class Submissions implements Closeable {
       }
     }
 
-    /** The same where none of them can be slower than the others for long. */
+    /**
+     * Returns the number of completions to wait for if no request can be much slower than the
+     * others.
+     */
     static int of(int requests) {
       return requests == 2 ? 2 : Math.clamp(requests / 4, 1, 8);
     }

@@ -11,9 +11,10 @@ import java.lang.invoke.MethodHandle;
 import java.lang.invoke.VarHandle;
 
 /**
- * System calls for which the C library has no function: those of Linux AIO, on x86_64 and aarch64.
+ * A helper for the system calls that the C library does not wrap: those of Linux AIO, on x86_64 and
+ * aarch64.
  *
- * <p>Threading: an object is used by one thread at a time; it keeps the place for the errno.
+ * <p>Threading: an instance is used by one thread at a time, because it holds the memory for errno.
  */
 final class Syscall {
   static final int IO_SETUP = number(206, 0);
@@ -35,7 +36,7 @@ final class Syscall {
     return System.getProperty("os.arch").equals("aarch64") ? aarch64 : x86;
   }
 
-  /** What the call returned, or minus the errno; EINTR too is for the caller. */
+  /** Returns the call's result, or the negated errno. The caller must handle EINTR. */
   long call(int number, long a, long b, long c, long d, long e, long f) {
     try {
       long result = (long) SYSCALL.invokeExact(captured, (long) number, a, b, c, d, e, f);
@@ -45,7 +46,7 @@ final class Syscall {
     }
   }
 
-  /** For calls with three arguments or fewer. */
+  /** Makes a system call that has at most three arguments. */
   long call(int number, long a, long b, long c) {
     return call(number, a, b, c, 0, 0, 0);
   }

@@ -7,29 +7,35 @@ import java.util.Set;
 import java.util.function.Function;
 
 /**
- * Whether a volume takes its storage from a pool of the device mapper (dm-thin) that gives out
- * nothing but zeroes: what has no storage reads as zeroes there, and goes on doing so around what
- * is written into it later.
+ * Detects whether a volume is allocated from a device-mapper thin pool (dm-thin) that zeroes new
+ * blocks. In such a volume, unallocated ranges read as zeroes, and so do the unwritten parts of
+ * blocks that are allocated later.
  */
 final class ThinVolume {
-  /** Pool features that change nothing about that. */
+  /** Pool features that do not affect zeroing. */
   private static final ImmutableSet<String> HARMLESS =
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
-  /** Where a pool's features begin, after its two disks, its block and its low water mark. */
+  /**
+   * The index of a pool's first feature argument, after its two disks, its block size and its low
+   * water mark.
+   */
   private static final int FEATURES = 5;
 
   private ThinVolume() {}
 
   /**
-   * As things are now: the pool's administrator can change it. False if it cannot be determined.
+   * Returns whether the device is currently such a volume; the pool's administrator can change
+   * that. Returns false if it cannot be determined.
    */
   static boolean isOne(FileStatus device) {
     return isOne(new MappedDevice(device.deviceMajor(), device.deviceMinor()), MappedDevice::table);
   }
 
   /**
-   * @param tables of devices; none for those that have no table
+   * Returns whether the device is a thin volume that reads as zeroes.
+   *
+   * @param tables returns a device's table, or an empty list if it has none
    */
   static boolean isOne(MappedDevice device, Function<MappedDevice, ? extends List<Target>> tables) {
     List<Target> parts = tables.apply(device);
@@ -39,7 +45,8 @@ final class ThinVolume {
   private static boolean isThin(
       Target part, Function<MappedDevice, ? extends List<Target>> tables) {
     if (part.arguments().size() != 2) {
-      return false; // a thin volume with a third one reads from there what it does not have
+      // A thin volume with a third argument reads its unallocated ranges from that external origin.
+      return false;
     }
     return MappedDevice.parse(part.arguments().getFirst())
         .map(below ->

@@ -4,24 +4,24 @@ import java.io.IOException;
 import java.util.function.Consumer;
 
 /**
- * One read, write or flush that is started with others and not waited for: see {@link
+ * An asynchronous read, write or flush that is started as part of a batch; see {@link
  * BlockDevice#start}.
  *
- * <p>The buffer belongs to the device from the start until {@link #ended} is called, whatever
- * becomes of the connection, the array or the thread in between.
+ * <p>The device owns the buffer from the start of the transfer until {@link #ended} is called,
+ * regardless of what happens to the connection, the array or the thread in between.
  */
 public abstract class Transfer {
   private final boolean write;
   private final boolean durable;
 
-  /** What came of a transfer. */
+  /** The outcome of a transfer. */
   public sealed interface Outcome {
-    /** All of it was done. */
+    /** The transfer completed fully. */
     Outcome DONE = new Done();
 
     /**
-     * It may be done in part or not at all, and nothing is known to be wrong: {@link
-     * BlockDevice#read} or {@link BlockDevice#write} of the same bytes will show the result.
+     * The transfer may have been done partly or not at all, but no error is known. A {@link
+     * BlockDevice#read} or {@link BlockDevice#write} of the same bytes will determine the result.
      */
     Outcome UNFINISHED = new Unfinished();
   }
@@ -30,27 +30,27 @@ public abstract class Transfer {
 
   private record Unfinished() implements Outcome {}
 
-  /** The device says that it cannot do it; a write may have been done in part. */
+  /** The device reported an error. A write may have been done partly. */
   public record Failed(DeviceException cause) implements Outcome {}
 
   /**
-   * It has ended, at a moment at which its result must not be used.
+   * The transfer completed at a time when its result must not be used yet.
    *
-   * @param result to be asked by a thread that may wait
+   * @param result the result, which must be obtained on a thread that may block
    */
   public record Unsure(Result result) implements Outcome {}
 
-  /** What came of a transfer, when that may be used. */
+  /** The outcome of a transfer, which becomes available once it may be used. */
   @FunctionalInterface
   public interface Result {
-    /** Waits; never gives another {@link Unsure}. */
+    /** Waits for the outcome, which is never another {@link Unsure}. */
     Outcome await() throws IOException;
   }
 
   /**
-   * Writes what is in the buffer.
+   * Creates a transfer that writes the buffer.
    *
-   * @param end called with the outcome, as by {@link #ended}
+   * @param end called with the outcome, under the same rules as {@link #ended}
    */
   public static Transfer write(boolean durable, Consumer<Outcome> end) {
     return new Write(durable) {
@@ -62,9 +62,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Fills the buffer.
+   * Creates a transfer that fills the buffer.
    *
-   * @param end called with the outcome, as by {@link #ended}
+   * @param end called with the outcome, under the same rules as {@link #ended}
    */
   public static Transfer read(Consumer<Outcome> end) {
     return new Read() {
@@ -76,9 +76,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Makes durable what was written before: for {@link BlockDevice#startFlush}.
+   * Creates a transfer that makes earlier writes durable, for {@link BlockDevice#startFlush}.
    *
-   * @param end called with the outcome, as by {@link #ended}
+   * @param end called with the outcome, under the same rules as {@link #ended}
    */
   public static Transfer flush(Consumer<Outcome> end) {
     return new Transfer(false, false) {
@@ -94,28 +94,32 @@ public abstract class Transfer {
     this.durable = durable;
   }
 
-  /** Fills the buffer. */
+  /** A transfer that fills the buffer. */
   public abstract static class Read extends Transfer {
     protected Read() {
       super(false, false);
     }
   }
 
-  /** Writes what is in the buffer. */
+  /** A transfer that writes the buffer. */
   public abstract static class Write extends Transfer {
     /**
-     * Writes.
+     * Creates a write.
      *
-     * @param durable on stable storage when it ends, as by {@link WriteOption#DURABLE}
+     * @param durable whether the data is on stable storage when the write completes, as with {@link
+     *     WriteOption#DURABLE}
      */
     protected Write(boolean durable) {
       super(true, durable);
     }
   }
 
-  /** The same transfer, for a device that passes it on to another and wants to hear of its end. */
+  /**
+   * A wrapper for a device that forwards a transfer to another device and needs to be notified of
+   * its completion.
+   */
   public abstract static class Passed extends Transfer {
-    /** The transfer whose completion the user of this one has to report. */
+    /** The original transfer, to which the wrapper must report the completion. */
     protected final Transfer passed;
 
     protected Passed(Transfer passed) {
@@ -138,16 +142,17 @@ public abstract class Transfer {
   }
 
   /**
-   * Asked in the moment before it begins, when it has all that it would have to wait for. If it may
-   * not, it is not started or {@link Outcome#UNFINISHED}, and has not begun.
+   * Returns whether the transfer may start. Called immediately before the transfer starts, when it
+   * has nothing left to wait for. If this method returns false, the transfer has no effect; it
+   * either is not started or ends with {@link Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {
     return true;
   }
 
   /**
-   * Called once when it has ended, by a thread on which others wait for theirs: must neither block
-   * nor throw.
+   * Called exactly once when the transfer completes. Must neither block nor throw, because the
+   * calling thread also delivers other completions.
    */
   public abstract void ended(Outcome outcome);
 }

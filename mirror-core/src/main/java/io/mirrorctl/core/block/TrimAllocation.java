@@ -14,17 +14,18 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The allocation of a block device whose commands for zeroes, if it has any, give no storage back,
- * but which reads as zeroes where a discard has done so.
+ * The space allocation of a block device whose zeroing commands, if it has any, do not deallocate
+ * storage, but which reads as zeroes where a discard has deallocated storage.
  *
- * <p>Where that is, is for the device to choose: a discard is advice, and parts of it may be left
- * out without a word, such as parts of a pool's block, or where somebody else reads. So all of the
- * range is read afterwards, and zeroes are written where it holds anything else.
+ * <p>The device chooses which parts to deallocate. A discard is only advisory, and the device may
+ * silently skip parts of it, such as partial pool blocks or ranges that another user is reading.
+ * The whole range is therefore read afterwards, and zeroes are written wherever it contains other
+ * data.
  */
 final class TrimAllocation implements Allocation {
   private static final int READ = 1 << 20;
 
-  /** Zeroes are written by pieces of this size: the smallest block that a pool can have. */
+  /** The granularity at which zeroes are written, which is the smallest block size of a pool. */
   private static final int PIECE = 64 << 10;
 
   private static final MemorySegment ZEROES = Arena.global().allocate(PIECE).asReadOnly();
@@ -33,15 +34,18 @@ final class TrimAllocation implements Allocation {
   private final BooleanSupplier readsZeroes;
   private final Trim trim;
 
-  /** A device's command to give storage back. */
+  /** A device's command to deallocate storage. */
   @FunctionalInterface
   interface Trim {
-    /** Its result is one of {@link Libc}. */
+    /** Runs the command. The result follows the conventions of {@link Libc}. */
     int run(int fd, long offset, long length);
   }
 
   /**
-   * @param readsZeroes whether it does, where it has no storage, now and from now on
+   * Creates an allocation.
+   *
+   * @param readsZeroes returns whether the device's unallocated ranges read as zeroes, now and in
+   *     the future
    */
   TrimAllocation(DiskAllocation disk, BooleanSupplier readsZeroes, Trim trim) {
     this.disk = disk;
@@ -64,7 +68,7 @@ final class TrimAllocation implements Allocation {
     return result < 0 ? result : zeroTheRest(fd, offset, offset + length);
   }
 
-  /** As the kernel has it for all block devices. */
+  /** Trims a range with the kernel's generic ioctl for block devices. */
   static int trim(int fd, long offset, long length) {
     try (Arena arena = Arena.ofConfined()) {
       return Libc.ioctl(

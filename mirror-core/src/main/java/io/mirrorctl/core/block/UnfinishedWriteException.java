@@ -1,14 +1,16 @@
 package io.mirrorctl.core.block;
 
 /**
- * A write has ended whose data another node will write again when it takes over from this one.
- * Until then nobody may write there.
+ * Signals that a write ended unfinished, and that another node will rewrite its data when it takes
+ * over from this node. Until then, the range must not be written.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;
 
   /**
-   * @param message names the device and the cause
+   * Creates an exception.
+   *
+   * @param message a message that names the device and the cause
    */
   public UnfinishedWriteException(String message, Throwable cause) {
     super(IoFailure.OTHER, message, cause);

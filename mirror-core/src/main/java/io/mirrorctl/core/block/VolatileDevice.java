@@ -4,71 +4,82 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * A device accessed through a connection, which may lose answered writes when the far side
- * restarts.
+ * A device that is accessed through a connection, and that may lose acknowledged writes when its
+ * server restarts.
  *
- * <p>When the connection was lost with writes not yet flushed, every request fails with {@link
- * IoFailure#VOLATILE_LOSS}, also after the reconnection, until the user has said by {@link
- * #acknowledgeLoss} that it will no longer trust what was written since the last flush.
+ * <p>If the connection is lost while writes are unflushed, every request fails with {@link
+ * IoFailure#VOLATILE_LOSS}, even after reconnecting. This lasts until the user calls {@link
+ * #acknowledgeLoss} to confirm that it no longer trusts the data written since the last flush.
  */
 public interface VolatileDevice extends BlockDevice {
 
   /**
-   * Whether the far side is there at the moment, whatever it may have lost. Does not wait; what it
-   * says may be over when it returns.
+   * Returns whether the server is currently connected, regardless of any data that it may have
+   * lost. Does not block, and the result may already be stale when it is returned.
    */
   default boolean isConnected() {
     return true;
   }
 
   /**
-   * Whether a change may still take effect though its request has ended: it was on its way when the
-   * connection was lost, and the far side may carry it out yet. Does not wait.
+   * Returns whether a write may still take effect although its request has ended, because it was in
+   * flight when the connection was lost and the server may yet execute it. Does not block.
    */
   default boolean isInDoubt() {
     return false;
   }
 
-  /** Whether there is a connection that this host can lose while others reach the device. */
+  /**
+   * Returns whether the device uses a connection that this host can lose while other hosts still
+   * reach the device.
+   */
   default boolean isRemote() {
     return false;
   }
 
   /**
-   * Other nodes may be waiting for its requests. If it has no connection now, they get no extra
-   * time for an outage that was noticed early. Does not wait.
+   * Indicates that other nodes may be waiting for this device's requests. If the device is
+   * currently disconnected, its requests get no extra time for an outage that was detected early.
+   * Does not block.
    */
   default void hurry() {}
 
-  /** Present if the far side is a disk server that knows this client as a node. */
+  /**
+   * Returns the session operations, if the server is a disk server that knows this client as a
+   * node.
+   */
   default Optional<RemoteSessions> sessions() {
     return Optional.empty();
   }
 
-  /** Closes the device, and notifies the far side that this user does not come back. */
+  /** Closes the device, and notifies the server that this user will not reconnect. */
   default void detach() throws IOException {
     close();
   }
 
-  /** Decides whether a new connection leads to the disk that the user means. */
+  /** A check of whether a new connection leads to the disk that the user expects. */
   @FunctionalInterface
   interface Admission {
     /**
-     * Asked before anything else is sent there.
+     * Checks a new connection before any other request is sent over it.
      *
-     * @param disk what the new connection leads to, for reading
-     * @throws IOException if the connection must not be used; the message says what was found
+     * @param disk a read-only view of the disk behind the connection
+     * @throws IOException if the connection must not be used; the message describes what was found
      */
     void check(BlockDevice disk) throws IOException;
   }
 
   /**
-   * Has each later connection checked before it serves requests. They wait for one that is admitted
-   * as they wait for a connection. The present one is not checked.
+   * Sets the check that each later connection must pass before it serves requests. Requests wait
+   * for an admitted connection just as they wait for any connection. The current connection is not
+   * checked.
    */
   default void admitBy(Admission admission) {}
 
-  /** The user knows that unflushed writes may be gone; requests are served again. */
+  /**
+   * Confirms that the user knows that unflushed writes may have been lost, so that requests are
+   * served again.
+   */
   void acknowledgeLoss();
 
   /** Sets the listener for shutdown announcements. Only disk servers make them. */

@@ -2,20 +2,21 @@ package io.mirrorctl.core.block;
 
 import java.util.Set;
 
-/** How a change to a {@link BlockDevice} is to be made. */
+/** An option that controls how a {@link BlockDevice} is modified. */
 public enum WriteOption {
   /** The change is on stable storage when the call returns (NBD and SCSI call it FUA). */
   DURABLE,
-  /** Zeroes are to be written so that the range stays allocated; no hole is punched. */
+  /** The range stays allocated when it is zeroed; no hole is punched. */
   KEEP_ALLOCATED,
   /**
-   * Zeroes only if that is quicker than writing them, else {@link IoFailure#NOT_SUPPORTED} at once.
+   * The range is zeroed only if that is faster than writing zeroes. Otherwise the call fails
+   * immediately with {@link IoFailure#NOT_SUPPORTED}.
    */
   FAST_ONLY;
 
-  /** No option. */
+  /** The empty set of options. */
   public static final Set<WriteOption> NONE = Set.of();
 
-  /** {@link #DURABLE} alone. */
+  /** The set that contains only {@link #DURABLE}. */
   public static final Set<WriteOption> ONLY_DURABLE = Set.of(DURABLE);
 }

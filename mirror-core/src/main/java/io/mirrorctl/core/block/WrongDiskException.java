@@ -1,6 +1,6 @@
 package io.mirrorctl.core.block;
 
-/** A path or address leads to another disk than the one that was expected there. */
+/** Signals that a path or address leads to a different disk than expected. */
 public final class WrongDiskException extends DeviceException {
   private static final long serialVersionUID = 1L;
 

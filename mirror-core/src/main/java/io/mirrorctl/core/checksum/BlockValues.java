@@ -8,16 +8,17 @@ import java.util.Arrays;
 import java.util.zip.CRC32C;
 
 /**
- * The values of adjoining blocks of an array. A value is the CRC-32C of the block, or 1 if that is
- * 0. Blocks are numbered from the start of the array; those outside have no value.
+ * The checksums of a run of adjacent blocks of an array. A block's value is its CRC-32C, or 1 if
+ * the CRC is 0. Blocks are numbered from the start of the array, and blocks outside the run have no
+ * value.
  *
- * <p>Threading: one thread after the other.
+ * <p>Threading: one thread at a time.
  */
 public final class BlockValues {
-  /** In place of a value: nothing is known about the block. */
+  /** The placeholder for a block whose checksum is unknown. */
   public static final int NONE = 0;
 
-  /** Of no block. */
+  /** An instance that covers no blocks. */
   public static final BlockValues EMPTY = new BlockValues(0, 0);
 
   private static final int ZEROES = valueOf(ByteBuffer.allocate(BLOCK_BYTES));
@@ -30,16 +31,17 @@ public final class BlockValues {
     values = new int[Math.toIntExact(Math.ceilDiv(offset + length, BLOCK_BYTES) - first)];
   }
 
-  /** No value yet for any block that the range touches. */
+  /** Returns an instance that covers all blocks that the range touches, with no values yet. */
   public static BlockValues none(SectorRange range) {
     return new BlockValues(range.startBytes(), range.lengthBytes());
   }
 
   /**
-   * Of the blocks that these data touch; a block of which they are only a part has none.
+   * Computes the checksums of the blocks that the data touches. A partly covered block gets no
+   * value.
    *
-   * @param offset where they lie in the array
-   * @param data from its position, which stays, to its limit
+   * @param offset the data's byte offset in the array
+   * @param data the data from the buffer's position to its limit; the position is not changed
    */
   public static BlockValues of(long offset, ByteBuffer data) {
     var all = new BlockValues(offset, data.remaining());
@@ -52,7 +54,10 @@ public final class BlockValues {
     return all;
   }
 
-  /** The same for a range that holds zeroes. */
+  /**
+   * Returns the checksums of a range that contains only zeroes. A partly covered block gets no
+   * value.
+   */
   public static BlockValues ofZeroes(SectorRange range) {
     BlockValues all = none(range);
     long end = (range.startBytes() + range.lengthBytes()) / BLOCK_BYTES;
@@ -69,12 +74,12 @@ public final class BlockValues {
     return value == NONE ? 1 : value;
   }
 
-  /** The number of the first block. */
+  /** Returns the number of the first block. */
   public long first() {
     return first;
   }
 
-  /** The number of the block after the last one. */
+  /** Returns the number of the first block after the run. */
   public long end() {
     return first + values.length;
   }
@@ -87,7 +92,7 @@ public final class BlockValues {
     values[(int) (block - first)] = value;
   }
 
-  /** Takes the values of all blocks away that the range touches. */
+  /** Removes the values of all blocks that the range touches. */
   public void drop(SectorRange range) {
     long from = Math.max(first, range.startBytes() / BLOCK_BYTES);
     long to = Math.min(end(), Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES));
@@ -96,7 +101,7 @@ public final class BlockValues {
     }
   }
 
-  /** Whether no block has a value. */
+  /** Returns whether no block has a value. */
   public boolean isEmpty() {
     for (int value : values) {
       if (value != NONE) {
@@ -106,14 +111,14 @@ public final class BlockValues {
     return true;
   }
 
-  /** Whether both have a value for this block, and not the same one. */
+  /** Returns whether both instances have a value for the given block, and the values differ. */
   public boolean contradicts(BlockValues other, long block) {
     int own = get(block);
     int theirs = other.get(block);
     return own != NONE && theirs != NONE && own != theirs;
   }
 
-  /** The same for any block. */
+  /** Returns whether the two instances have different values for any block. */
   public boolean contradicts(BlockValues other) {
     for (long block = first; block < end(); block++) {
       if (contradicts(other, block)) {
@@ -123,12 +128,15 @@ public final class BlockValues {
     return false;
   }
 
-  /** Whether a whole block of these data has another value here; see {@link #of}. */
+  /**
+   * Returns whether any whole block of the data differs from its value in this instance; see {@link
+   * #of}.
+   */
   public boolean contradicts(long offset, ByteBuffer data) {
     return !isEmpty() && contradicts(of(offset, data));
   }
 
-  /** Whether a block has a value that is not that of zeroes. */
+  /** Returns whether any block has a value other than the checksum of a block of zeroes. */
   public boolean contradictsZeroes() {
     return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZEROES);
   }

@@ -22,22 +22,24 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's marks, what it knows about the marked pages ({@link PageNotes}), and a cache of
- * pages. A page is in one of three states:
+ * The in-memory checksum state of an array on this node: the marks of pages that are out of date,
+ * what is known about the marked pages ({@link PageNotes}), and a cache of pages. A page is in one
+ * of three states:
  *
  * <ul>
  *   <li>Unmarked: the stored page is valid.
  *   <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> or
- *       are <em>stale</em>. It is <em>pending</em> while it has something to store.
- *   <li>Marked and <em>unknown</em>: only its notes are valid.
+ *       are <em>stale</em>. The page is <em>pending</em> while it has changes to store.
+ *   <li>Marked and <em>unknown</em>: only the page's notes are valid.
  * </ul>
  *
- * <p>Filling computes the values of stale blocks and unknown pages from the data.
+ * <p><em>Filling</em> computes the checksums of stale blocks and unknown pages from the data.
  *
- * <p>Contract: only {@link #stored} removes a mark. Notes and cache each have a budget, beyond
- * which pages become unknown. That reduces the coverage, but never yields an incorrect value.
+ * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory
+ * budget, beyond which pages become unknown. That reduces the coverage, but never yields an
+ * incorrect checksum.
  *
- * <p>Threading: any thread. No method performs I/O.
+ * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /** Stale blocks that are at most this far apart are filled with one read. */
@@ -70,7 +72,7 @@ public final class ChecksumTable {
   /** The pages with gaps for which that map has no room. All their blocks count as uncovered. */
   private final BitSet uncountedGaps = new BitSet();
 
-  /** Blocks of marks that have changed since they were last handed out. */
+  /** The blocks of marks that have changed since they were last returned by {@link #takeMarks}. */
   private final BitSet changed = new BitSet();
 
   private final Map<Integer, PageNotes> notes = new HashMap<>();
@@ -158,7 +160,8 @@ public final class ChecksumTable {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
       if (isCrowded() && marked.get(page) && !notes.containsKey(page)) {
-        block = start + area.valuesPerPage(); // the room is for notes that can be stored
+        // The remaining budget is reserved for notes that can be stored.
+        block = start + area.valuesPerPage();
         continue;
       }
       PageNotes own = open(page);
@@ -179,12 +182,13 @@ public final class ChecksumTable {
   }
 
   /**
-   * Takes what was read from the data for the blocks that had no value. The caller has the pages
-   * stored soon, so the budget does not count.
+   * Records checksums that were computed from the data, for the blocks that had no value. The
+   * budget is ignored, because the caller stores the pages soon.
    *
-   * @param read {@link BlockValues#NONE} where the data give no value
-   * @param before what the table said when the data were as they are
-   * @return the pages that got notes
+   * @param read the computed checksums, with {@link BlockValues#NONE} where the data yields no
+   *     value
+   * @param before the values that the table had for the same state of the data
+   * @return the pages that received notes
    */
   public synchronized Set<Integer> learn(BlockValues read, BlockValues before) {
     var pages = new HashSet<Integer>();
@@ -212,7 +216,7 @@ public final class ChecksumTable {
   /**
    * Makes a valid page pending, because a member's copy of it is damaged.
    *
-   * @param whenFilling whether pages are stored only by filling, so that this one counts as
+   * @param whenFilling whether pages are stored only by filling, so that this page must count as
    *     unfilled
    */
   public synchronized void rewrite(int page, boolean whenFilling) {
@@ -248,12 +252,12 @@ public final class ChecksumTable {
     }
   }
 
-  /** Nothing is known any more about the pages of this range. */
+  /** Makes the pages of the given range unknown. */
   public synchronized void forget(SectorRange range) {
     forget(area.firstPage(range), area.endPage(range));
   }
 
-  /** The same for these pages. */
+  /** Makes the given pages unknown. */
   public synchronized void forget(BitSet pages) {
     pages.stream().takeWhile(page -> page < area.pages()).forEach(page -> forget(page, page + 1));
   }
@@ -290,12 +294,12 @@ public final class ChecksumTable {
     }
   }
 
-  /** The values of a range; empty if that needs a page that is not in the cache. */
+  /** Returns the checksums of a range, or empty if that requires a page that is not cached. */
   public synchronized Optional<BlockValues> cached(SectorRange range) {
     return isCached(range) ? Optional.of(valuesOf(range, Map.of())) : Optional.empty();
   }
 
-  /** Whether {@link #cached} has them. */
+  /** Returns whether {@link #cached} would return the checksums of the range. */
   public synchronized boolean isCached(SectorRange range) {
     for (int page = area.firstPage(range); page < area.endPage(range); page++) {
       if (!cache.containsKey(page) && dependsOnMembers(page)) {
@@ -310,20 +314,24 @@ public final class ChecksumTable {
     return own == null ? !marked.get(page) : own.amends();
   }
 
-  /** Whether the page before this range is in the cache, as for a client that reads in sequence. */
+  /**
+   * Returns whether the page before the range is cached, as it is for a client that reads
+   * sequentially.
+   */
   public synchronized boolean followsCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);
   }
 
-  /** Whether the cache has room for all pages. */
+  /** Returns whether the cache has room for all pages. */
   public boolean cachesAll() {
     return area.pages() <= cachePages;
   }
 
   /**
-   * The values of a range, as far as notes, these pages and the cache have them.
+   * Returns the checksums of a range, as far as the notes, the given pages and the cache provide
+   * them.
    *
-   * @param read as the members have them now
+   * @param read pages as they are currently stored on the members
    */
   public synchronized BlockValues valuesOf(SectorRange range, Map<Integer, Page> read) {
     BlockValues values = BlockValues.none(range);
@@ -345,7 +353,7 @@ public final class ChecksumTable {
     return own == null ? base.value(index) : own.get(index, base.value(index));
   }
 
-  /** The members have this page now. */
+  /** Caches a page as it is currently stored on the members. */
   public synchronized void cache(int index, Page page) {
     cache.put(index, page);
     if (cache.size() > cachePages) {
@@ -353,19 +361,22 @@ public final class ChecksumTable {
     }
   }
 
-  /** The members had this page a moment ago; returns it, or what the cache has got meanwhile. */
+  /**
+   * Caches a page that was recently read from the members, unless the cache has received that page
+   * in the meantime. Returns the cached page.
+   */
   public synchronized Page cacheIfAbsent(int index, Page page) {
     Page newest = cache.getOrDefault(index, page);
     cache(index, newest);
     return newest;
   }
 
-  /** The pages on the members may have changed. */
+  /** Clears the cache, because the pages on the members may have changed. */
   public synchronized void clearCache() {
     cache.clear();
   }
 
-  /** A pending page, put together. */
+  /** A pending page that has been assembled for writing. */
   public static final class Draft {
     private final int index;
     private final Page page;
@@ -381,16 +392,16 @@ public final class ChecksumTable {
       this.number = from.nextDraft();
     }
 
-    /** What the members are to get. */
+    /** Returns the page to write to the members. */
     public Page page() {
       return page;
     }
   }
 
   /**
-   * Puts a page together; empty if it is not pending.
+   * Assembles a page for writing. Returns empty if the page is not pending.
    *
-   * @param newest of the copies that the members have now
+   * @param newest the newest of the page's current copies on the members
    */
   public synchronized Optional<Draft> draft(int index, Page newest) {
     if (!pending.get(index)) {
@@ -462,7 +473,7 @@ public final class ChecksumTable {
     return found;
   }
 
-  /** The first pending page from this one on; -1 if there is none. */
+  /** Returns the first pending page at or after the given page, or -1 if there is none. */
   public synchronized int nextPending(int from) {
     return pending.nextSetBit(from);
   }
@@ -544,7 +555,7 @@ public final class ChecksumTable {
     return blocks;
   }
 
-  /** Whether notes take more than half of their budget. */
+  /** Returns whether the notes use more than half of their budget. */
   public synchronized boolean isCrowded() {
     return noteBytes > budgetBytes / 2;
   }
@@ -554,9 +565,9 @@ public final class ChecksumTable {
   }
 
   /**
-   * Hands out the blocks of marks that have changed since the last call, by their index.
+   * Returns the blocks of marks that have changed since the last call, keyed by index.
    *
-   * @param all whether the others, too
+   * @param all whether to include the unchanged blocks too
    */
   public synchronized SortedMap<Integer, BitSet> takeMarks(boolean all) {
     if (all) {

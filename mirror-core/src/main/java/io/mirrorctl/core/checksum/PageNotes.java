@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: guarded by the table.
  */
 final class PageNotes {
-  /** About what one of these and its place in a map take without notes. */
+  /** The approximate memory use of an instance without notes, including its map entry. */
   private static final int OWN_BYTES = 120;
 
   private static final int BIT_SET_BYTES = 40;
@@ -26,7 +26,7 @@ final class PageNotes {
 
   private long drafts;
 
-  /** Rising. */
+  /** The indexes of the blocks that have notes, in ascending order. */
   private short[] indexes = new short[2];
 
   private int[] values = new int[2];
@@ -34,20 +34,22 @@ final class PageNotes {
   private long changes;
 
   /**
-   * @param blocks how many the page has
-   * @param amends whether the page on the members is right for all blocks without a note
+   * Creates an instance without notes.
+   *
+   * @param blocks the number of blocks in the page
+   * @param amends whether the stored page is valid for all blocks without a note
    */
   PageNotes(int blocks, boolean amends) {
     this.blocks = blocks;
     this.amends = amends;
   }
 
-  /** Whether the page on the members is right for all blocks without a note. */
+  /** Returns whether the stored page is valid for all blocks without a note. */
   boolean amends() {
     return amends;
   }
 
-  /** Whether a page can be put together that is right for all blocks. */
+  /** Returns whether a page that is valid for all blocks can be assembled. */
   boolean isComplete() {
     return amends || count == blocks;
   }
@@ -66,7 +68,10 @@ final class PageNotes {
     return find(index) >= 0;
   }
 
-  /** The note of a block, or else this value. */
+  /**
+   * Returns a block's note, {@link BlockValues#NONE} if the block is stale, or else the given
+   * value.
+   */
   int get(int index, int otherwise) {
     if (isStale(index)) {
       return BlockValues.NONE;
@@ -90,7 +95,7 @@ final class PageNotes {
     }
   }
 
-  /** Makes the blocks from the first index up to the second one stale. */
+  /** Marks the blocks from the first index up to, but not including, the second index as stale. */
   void invalidate(int from, int to) {
     changes++;
     if (stale == null) {
@@ -112,7 +117,7 @@ final class PageNotes {
     return stale == null ? 0 : stale.cardinality();
   }
 
-  /** Returns whether the page can be stored, and whether it is worthwhile before it is filled. */
+  /** Returns whether the page can be stored, and storing it before it is filled is worthwhile. */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
   }
@@ -157,7 +162,10 @@ final class PageNotes {
     blocks = newBlocks;
   }
 
-  /** As {@link Arrays#binarySearch}; quick for a full page, and for notes that come in order. */
+  /**
+   * Searches like {@link Arrays#binarySearch}, with fast paths for a full page and for notes that
+   * arrive in order.
+   */
   private int find(int index) {
     if (count == blocks) {
       return index;

@@ -1,6 +1,6 @@
 /**
- * What a node knows in memory about the checksums of an array: the values of blocks, and which
- * pages on the members count. Nothing here does I/O.
+ * A node's in-memory state of an array's checksums: the checksums of blocks, and which of the pages
+ * stored on the members are valid. Nothing in this package performs I/O.
  *
  * <p>Not API: may change in any release.
  */

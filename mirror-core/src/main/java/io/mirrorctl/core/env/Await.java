@@ -14,27 +14,29 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Waits for a future. Not for the {@link Loop} that completes it.
+ * Utility methods that wait for a future. They must not be called on the {@link Loop} that
+ * completes the future.
  *
- * <p>Where there is a parameter {@code what}, as in "joining lockspace a", a future that fails ends
- * the wait with an {@link IOException} whose message begins so, and whose cause is the failure.
+ * <p>The parameter {@code what} describes the operation, for example "joining lockspace a". If the
+ * future fails, the wait ends with an {@link IOException} whose message begins with that
+ * description, and whose cause is the failure.
  *
- * <p>Time limits run on the machine's own clock, so code that simulations run must not use them.
+ * <p>Timeouts use the system clock, so code that runs in simulations must not use them.
  */
 public final class Await {
 
-  /** How long {@link #answer(Future, String)} waits. */
+  /** The timeout of {@link #answer(Future, String)}. */
   public static final Duration PATIENCE = Duration.ofSeconds(60);
 
   private Await() {}
 
-  /** Work that blocks. */
+  /** A task that may block. */
   @FunctionalInterface
   public interface Task<T> {
     T run() throws IOException;
   }
 
-  /** Starts the work on another thread; what it throws fails the future. */
+  /** Starts a task on another thread. An exception from the task fails the future. */
   public static <T> CompletableFuture<T> start(Executor threads, Task<T> work) {
     return CompletableFuture.supplyAsync(
         () -> {
@@ -48,8 +50,8 @@ public final class Await {
   }
 
   /**
-   * The result of {@linkplain #start started} work, or the very {@link IOException} that it threw.
-   * Without a time limit; an interrupt is kept for later.
+   * Returns the result of a {@linkplain #start started} task, or rethrows its original {@link
+   * IOException}. Waits without a timeout, and preserves the interrupt status.
    */
   public static <T> T joined(CompletableFuture<T> future) throws IOException {
     try {
@@ -64,8 +66,8 @@ public final class Await {
   }
 
   /**
-   * The result, without a time limit: for futures that the end of this node's membership completes
-   * at the latest. An interrupt is kept for later.
+   * Returns a future's result, waiting without a timeout. Intended for futures that complete at the
+   * latest when this node's membership ends. Preserves the interrupt status.
    */
   public static <T> T done(Future<T> future, String what) throws IOException {
     try {
@@ -75,7 +77,7 @@ public final class Await {
     }
   }
 
-  /** As {@link #done}, giving up at an interrupt. */
+  /** Waits like {@link #done}, but stops if the thread is interrupted. */
   public static <T> T interruptibly(Future<T> future, String what)
       throws IOException, InterruptedException {
     try {
@@ -86,9 +88,9 @@ public final class Await {
   }
 
   /**
-   * The result, if it comes in time.
+   * Returns a future's result if it arrives within the timeout.
    *
-   * @throws InterruptedIOException at an interrupt, which stays set
+   * @throws InterruptedIOException if the thread is interrupted; its interrupt status stays set
    */
   public static <T> T within(Future<T> future, Duration limit, String what)
       throws IOException, TimeoutException {
@@ -102,7 +104,10 @@ public final class Await {
     }
   }
 
-  /** As {@link #within}, for the cluster's answer to a command: lateness is a failure, too. */
+  /**
+   * Waits like {@link #within} for the cluster's response to a command, and reports a timeout as an
+   * {@link IOException}.
+   */
   public static <T> T answer(Future<T> future, Duration limit, String what) throws IOException {
     try {
       return within(future, limit, what);
@@ -114,12 +119,14 @@ public final class Await {
     }
   }
 
-  /** The same with the usual {@link #PATIENCE}. */
+  /**
+   * Waits like {@link #answer(Future, Duration, String)}, with {@link #PATIENCE} as the timeout.
+   */
   public static <T> T answer(Future<T> future, String what) throws IOException {
     return answer(future, PATIENCE, what);
   }
 
-  /** Whether the future has ended in time, with a result or a failure. */
+  /** Returns whether the future completes within the timeout, either normally or exceptionally. */
   public static boolean ends(Future<?> future, Duration limit) throws InterruptedException {
     try {
       var _ = future.get(limit.toMillis(), TimeUnit.MILLISECONDS);

@@ -23,14 +23,14 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * Clock, threads and chance for one node.
+ * The clocks, threads and source of randomness of one node.
  *
  * @param ticker monotonic time in nanoseconds, for intervals
  * @param wallClock calendar time, for superblocks
- * @param random for UUIDs and jitter
- * @param io runs blocking device I/O; must never make a task wait for another that blocks
- * @param timer starts things later; its tasks must not block
- * @param loops starts the threads of single owners
+ * @param random the source of UUIDs and jitter
+ * @param io runs blocking device I/O; it must never make a task wait for another task that blocks
+ * @param timer runs delayed tasks, which must not block
+ * @param loops starts single-threaded event loops
  */
 public record Env(
     Ticker ticker,
@@ -42,7 +42,7 @@ public record Env(
 
   private static final System.Logger LOG = System.getLogger(Env.class.getName());
 
-  /** After so long a thread is asked for again. */
+  /** The delay before retrying when no thread is available. */
   private static final long NO_THREAD_MILLIS = 10;
 
   private static final Executor IO =
@@ -61,7 +61,7 @@ public record Env(
               .uncaughtExceptionHandler(Background::report)
               .factory());
 
-  /** With loops on threads of their own. */
+  /** Creates an environment in which each loop runs on its own thread. */
   public Env(
       Ticker ticker,
       InstantSource wallClock,
@@ -71,22 +71,28 @@ public record Env(
     this(ticker, wallClock, random, io, timer, Loop::start);
   }
 
-  /** The machine's own clock, threads and chance. */
+  /** Returns an environment with the system's clocks, threads and randomness. */
   public static Env system() {
     return new Env(Ticker.systemTicker(), InstantSource.system(), new SecureRandom(), IO, TIMER);
   }
 
-  /** Chance that is the same for the same seed. */
+  /** Returns a random generator that produces the same sequence for the same seed. */
   public static SplittableGenerator seeded(long seed) {
     return new SplittableRandom(seed);
   }
 
-  /** As {@link #io}; runs a task on the calling thread if there is no thread for it. */
+  /**
+   * Returns an executor like {@link #io} that runs a task on the calling thread if no other thread
+   * is available.
+   */
   public Executor ioOrHere() {
     return task -> runOrHere(io, task);
   }
 
-  /** Runs a task on the calling thread if the executor has none for it. */
+  /**
+   * Submits a task to an executor, or runs it on the calling thread if the executor has no thread
+   * available.
+   */
   public static void runOrHere(Executor executor, Runnable task) {
     try {
       executor.execute(task);
@@ -96,8 +102,7 @@ public record Env(
   }
 
   /**
-   * Runs a task on {@link #io} as soon as there is a thread for it, for callers that must not be
-   * kept.
+   * Runs a task on {@link #io} as soon as a thread is available, for callers that must not block.
    */
   public void ioWhenPossible(Runnable task) {
     try {
@@ -108,10 +113,10 @@ public record Env(
   }
 
   /**
-   * Runs a task on {@link #io} after each such time, until what is returned is cancelled. A run is
-   * left out if there is no thread for it, and begins also if the one before has not ended.
+   * Runs a task on {@link #io} at the given interval, until the returned future is cancelled. A run
+   * is skipped if no thread is available, and starts even if the previous run has not finished.
    *
-   * @param purpose what the task is to do, for people: "clear bits"
+   * @param purpose a human-readable description of the task, such as "clear bits"
    */
   public ScheduledFuture<?> repeat(String purpose, Duration every, Runnable task) {
     Runnable start =
@@ -119,7 +124,7 @@ public record Env(
           try {
             io.execute(task);
           } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-            // thrown, it would be the timer's last run
+            // Throwing would cancel all further runs.
             LOG.log(
                 Level.WARNING, "no thread is available to {0}; will retry: {1}", purpose, noThread);
           }
@@ -128,22 +133,24 @@ public record Env(
         start, every.toNanos(), every.toNanos(), TimeUnit.NANOSECONDS);
   }
 
-  /** Runs a task on {@link #timer} after this time, unless what is returned is cancelled. */
+  /**
+   * Runs a task on {@link #timer} after the given delay, unless the returned future is cancelled.
+   */
   public Future<?> after(Duration delay, Runnable task) {
     return timer.schedule(task, delay.toNanos(), TimeUnit.NANOSECONDS);
   }
 
-  /** A UUID of 128 bits by chance. */
+  /** Returns a UUID of 128 random bits. */
   public UUID randomUuid() {
     return new UUID(random.nextLong(), random.nextLong());
   }
 
-  /** Milliseconds of monotonic time. */
+  /** Returns the monotonic time in milliseconds. */
   public long millis() {
     return TimeUnit.NANOSECONDS.toMillis(ticker.read());
   }
 
-  /** Waits, unless interrupted. */
+  /** Sleeps for the given time, unless the thread is interrupted. */
   public void sleep(Duration time) throws InterruptedException {
     var over = new CountDownLatch(1);
     Future<?> end = after(time, over::countDown);
@@ -155,11 +162,13 @@ public record Env(
   }
 
   /**
-   * Waits until signalled, but no longer than that; also returns for no reason, as conditions do.
+   * Waits until the condition is signalled or the timeout expires. Like any wait on a condition, it
+   * may also return spuriously.
    *
-   * @param lock that of the condition, held by the caller; by others only for moments
+   * @param lock the condition's lock, which the caller must hold and which other threads may hold
+   *     only briefly
    */
-  @SuppressWarnings("WaitNotInLoop") // the caller's
+  @SuppressWarnings("WaitNotInLoop") // The caller provides the loop.
   public void await(ReentrantLock lock, Condition changed, long nanos) throws InterruptedException {
     Future<?> end = timer.schedule(() -> signal(lock, changed), nanos, TimeUnit.NANOSECONDS);
     try {

@@ -9,9 +9,10 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 
 /**
- * The name of this host, which superblocks of its own arrays begin with. One that has no room there
- * is cut, and ends in a hash of the whole: {@code ip-10-0-12-2_k3v7qa}. No host name has the
- * underscore, and other programs see just another host.
+ * The name of this host, which is the prefix of the array name in the superblocks of its own
+ * arrays. A name that does not fit there is truncated and ends with a hash of the full name, as in
+ * {@code ip-10-0-12-2_k3v7qa}. No host name contains an underscore, and other programs simply see a
+ * different host.
  */
 public final class HostName {
   private static final Path FILE = Path.of("/proc/sys/kernel/hostname");
@@ -20,7 +21,7 @@ public final class HostName {
 
   private HostName() {}
 
-  /** The name; empty if it has none. */
+  /** Returns this host's name, or an empty string if it has none. */
   public static String ours() {
     try {
       return Files.readString(FILE, UTF_8).strip();
@@ -29,7 +30,10 @@ public final class HostName {
     }
   }
 
-  /** The name in that many bytes; empty if it cannot be expressed in that many. */
+  /**
+   * Returns a host name shortened to at most the given number of bytes, or an empty string if that
+   * is impossible.
+   */
   public static String within(int bytes, String host) {
     if (host.getBytes(UTF_8).length <= bytes) {
       return host;
@@ -44,7 +48,7 @@ public final class HostName {
     return BaseEncoding.base32().lowerCase().encode(whole).substring(0, HASH_CHARACTERS);
   }
 
-  /** Whether the host name that superblocks record means this host. */
+  /** Returns whether a host name that is recorded in a superblock refers to the given host. */
   public static boolean isMeant(String told, String host) {
     return !told.isEmpty() && told.equals(within(told.getBytes(UTF_8).length, host));
   }

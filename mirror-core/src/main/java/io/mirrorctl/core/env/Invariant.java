@@ -3,12 +3,16 @@ package io.mirrorctl.core.env;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 
-/** Promises of the engine to itself. A broken one is a bug: fail the node, keep the data. */
+/**
+ * Checks of the engine's internal invariants. A violation is a bug, and fails the node in order to
+ * protect the data.
+ */
 public final class Invariant {
   private Invariant() {}
 
   /**
-   * Throws {@link AssertionError} with the message unless the promise holds; never switched off.
+   * Throws an {@link AssertionError} with the given message unless the invariant holds. Unlike
+   * {@code assert}, the check cannot be disabled.
    */
   @FormatMethod
   public static void check(boolean holds, @FormatString String message, Object... args) {

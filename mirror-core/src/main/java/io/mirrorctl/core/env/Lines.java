@@ -7,10 +7,11 @@ import java.util.Optional;
 import java.util.function.Function;
 
 /**
- * Reads a stored record of lines {@code key value}, the first of which names its kind and its
- * version. Keys come in a fixed order, so that equal records are equal texts.
+ * A parser for stored text records that consist of {@code key value} lines. The first line names
+ * the record's kind and version. Keys appear in a fixed order, so that equal records have identical
+ * text.
  *
- * <p>What does not fit is refused with an {@link IllegalArgumentException} that names the line.
+ * <p>Invalid input is rejected with an {@link IllegalArgumentException} that names the line.
  */
 public final class Lines {
 
@@ -24,7 +25,7 @@ public final class Lines {
     lines = AT_LINE.splitToList(text);
   }
 
-  /** Writes such a record. */
+  /** A builder for such a record. */
   public static final class Writer {
     private final StringBuilder text = new StringBuilder();
 
@@ -32,7 +33,7 @@ public final class Lines {
       line(kind, version);
     }
 
-    /** Adds a line; its value is the words with a space between them. */
+    /** Adds a line whose value consists of the given words, separated by spaces. */
     public void line(String key, Object... words) {
       text.append(key);
       for (Object word : words) {
@@ -48,9 +49,9 @@ public final class Lines {
   }
 
   /**
-   * Reads a whole record.
+   * Parses a whole record.
    *
-   * @param content reads the lines after the first; a line that it leaves over is refused
+   * @param content reads the lines after the first; any line that it leaves unread is an error
    */
   public static <T> T read(String text, String kind, int version, Function<Lines, T> content) {
     var lines = new Lines(text);
@@ -75,12 +76,12 @@ public final class Lines {
     }
   }
 
-  /** Whether the next line has this key. */
+  /** Returns whether the next line has the given key. */
   public boolean at(String key) {
     return next < lines.size() && lines.get(next).startsWith(key + " ");
   }
 
-  /** The value of the next line, which must have this key. */
+  /** Reads the value of the next line, which must have the given key. */
   public String value(String key) {
     if (!at(key)) {
       throw new IllegalArgumentException("line %d should be \"%s\"".formatted(next + 1, key));
@@ -88,27 +89,27 @@ public final class Lines {
     return lines.get(next++).substring(key.length() + 1);
   }
 
-  /** The same as a number. */
+  /** Reads the next line's value as a number in the given range. */
   public long number(String key, long least, long most) {
     return parsed(value(key), least, most);
   }
 
-  /** The same as words. */
+  /** Reads the next line's value as a list of words. */
   public List<String> words(String key) {
     return AT_SPACE.splitToList(value(key));
   }
 
-  /** The same, of which there must be so many. */
+  /** Reads the next line's value as exactly the given number of words. */
   public List<String> words(String key, int count) {
     return exactly(count, words(key));
   }
 
-  /** The next line, if it has this key. */
+  /** Reads the next line if it has the given key. */
   public <T> Optional<T> optional(String key, int count, Function<List<String>, T> read) {
     return at(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
   }
 
-  /** The next lines, as long as they have this key. */
+  /** Reads all consecutive lines that have the given key. */
   public <T> List<T> all(String key, int count, Function<List<String>, T> read) {
     List<T> found = new ArrayList<>();
     while (at(key)) {
@@ -117,9 +118,9 @@ public final class Lines {
     return found;
   }
 
-  // for parts of the line that was read last
+  // The following methods parse parts of the line that was read last.
 
-  /** The words, if there are so many. */
+  /** Returns the words, after checking that there are exactly {@code count} of them. */
   public List<String> exactly(int count, List<String> words) {
     if (words.size() != count) {
       throw broken("%d values, not %d".formatted(words.size(), count));
@@ -127,7 +128,7 @@ public final class Lines {
     return words;
   }
 
-  /** A decimal number in this range, without a plus sign or leading zeroes. */
+  /** Parses a decimal number in the given range, without a plus sign or leading zeroes. */
   public long parsed(String word, long least, long most) {
     long number;
     try {
@@ -136,12 +137,13 @@ public final class Lines {
       throw broken("\"%s\" is not a number".formatted(word));
     }
     if (number < least || number > most || !Long.toString(number).equals(word)) {
-      throw broken("%s; it must be %d to %d, plainly written".formatted(word, least, most));
+      throw broken(
+          "%s; it must be %d to %d, in plain decimal notation".formatted(word, least, most));
     }
     return number;
   }
 
-  /** The constant of this name. */
+  /** Returns the enum constant that has the given name. */
   public <E extends Enum<E>> E named(String word, Class<E> constants) {
     for (E constant : constants.getEnumConstants()) {
       if (constant.name().equals(word)) {
@@ -151,7 +153,7 @@ public final class Lines {
     throw broken("\"%s\" is not known".formatted(word));
   }
 
-  /** Whether the word is the first of these two. */
+  /** Parses a word that must be one of two alternatives, and returns whether it is the first. */
   public boolean flag(String word, String yes, String no) {
     if (!word.equals(yes) && !word.equals(no)) {
       throw broken("\"%s\" is neither \"%s\" nor \"%s\"".formatted(word, yes, no));
@@ -159,7 +161,7 @@ public final class Lines {
     return word.equals(yes);
   }
 
-  /** The refusal of this line. */
+  /** Returns the exception that rejects the line that was read last. */
   public IllegalArgumentException broken(String why) {
     return new IllegalArgumentException("line %d: %s".formatted(next, why));
   }

@@ -4,34 +4,36 @@ import java.time.Duration;
 import java.util.concurrent.Executor;
 
 /**
- * The thread of a single owner: runs its tasks one after the other, in the order in which they came
- * in, so that what only they touch needs no lock.
+ * A single-threaded event loop. It runs its tasks one at a time in submission order, so state that
+ * only those tasks access needs no lock.
  *
- * <p>Tasks must not block. What a task throws is a bug of the owner and goes to the handler the
- * loop was made with. After {@link #close} new tasks are dropped without a word.
+ * <p>Tasks must not block. An exception from a task is a bug in the loop's owner, and is passed to
+ * the handler that the loop was created with. After {@link #close}, new tasks are silently dropped.
  */
 public interface Loop extends Executor, AutoCloseable {
 
-  /** A task that has not started yet. */
+  /** A handle for a scheduled task that has not started yet. */
   interface Timer {
-    /** The task does not start any more, if it has not. */
+    /** Prevents the task from starting, unless it has already started. */
     void cancel();
   }
 
-  /** Gives loops. */
+  /** A factory for loops. */
   @FunctionalInterface
   interface Starter {
-    /** As {@link Loop#start}. */
+    /** Starts a loop; see {@link Loop#start}. */
     Loop start(String name, Thread.UncaughtExceptionHandler broken);
   }
 
-  /** Runs the task on this loop, not before so much time has passed. */
+  /** Runs a task on this loop after at least the given delay. */
   Timer after(Duration delay, Runnable task);
 
-  /** Whether the caller is a task of this loop. */
+  /** Returns whether the caller is running on this loop. */
   boolean isCurrent();
 
-  /** Runs the task here and now if this is the loop, else as soon as the loop comes to it. */
+  /**
+   * Runs a task immediately if the caller is on this loop, and otherwise submits it to the loop.
+   */
   default void hop(Runnable task) {
     if (isCurrent()) {
       task.run();
@@ -44,9 +46,9 @@ public interface Loop extends Executor, AutoCloseable {
   void close();
 
   /**
-   * A loop with a thread of its own.
+   * Starts a loop with its own thread.
    *
-   * @param broken called with what a task threw; the loop goes on
+   * @param broken called with any exception that a task throws; the loop keeps running
    */
   static Loop start(String name, Thread.UncaughtExceptionHandler broken) {
     return new ThreadLoop(name, broken);

@@ -5,21 +5,23 @@ import java.time.InstantSource;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A moment by two clocks, since one of them may stand still while this machine or process sleeps.
+ * A point in time as read from two clocks, because one of them may stop while this machine or
+ * process is suspended.
  *
- * @param nanos monotonic
- * @param wallMillis calendar time
+ * @param nanos the monotonic time
+ * @param wallMillis the calendar time
  */
 public record Moment(long nanos, long wallMillis) {
 
-  /** Both clocks, now. */
+  /** Reads both clocks. */
   public static Moment now(Ticker ticker, InstantSource wallClock) {
     return new Moment(ticker.read(), wallClock.millis());
   }
 
   /**
-   * Nanoseconds up to a later moment, by the clock that says more; {@link Long#MAX_VALUE} if the
-   * wall clock was set back to before this moment, as nothing can be said then.
+   * Returns the nanoseconds until a later moment, according to whichever clock shows the longer
+   * interval. Returns {@link Long#MAX_VALUE} if the wall clock was set back to before this moment,
+   * because the interval is then unknown.
    */
   public long nanosUntil(Moment later) {
     long byWall = later.wallMillis - wallMillis;

@@ -6,7 +6,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** A loop on one daemon thread. */
+/** A {@link Loop} that runs on one daemon thread. */
 final class ThreadLoop implements Loop {
   private final ScheduledThreadPoolExecutor executor;
   private final Thread.UncaughtExceptionHandler broken;
@@ -31,7 +31,7 @@ final class ThreadLoop implements Loop {
     try {
       executor.execute(() -> run(task));
     } catch (RejectedExecutionException e) {
-      // closed
+      // The loop is closed.
     }
   }
 
@@ -58,7 +58,7 @@ final class ThreadLoop implements Loop {
     return Thread.currentThread().equals(thread);
   }
 
-  /** What came in before still runs. */
+  /** Closes the loop. Tasks that were submitted earlier still run. */
   @Override
   public void close() {
     executor.shutdown();

@@ -9,8 +9,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * Reads any bytes of a device by requests it accepts: aligned to its minimum block, no longer than
- * its maximum, into memory fit for direct I/O. What lies past the end of the device is left out.
+ * A reader for arbitrary byte ranges of a device. It issues only requests that the device accepts:
+ * aligned to the minimum block size, no longer than the maximum, and into memory that is suitable
+ * for direct I/O. Bytes past the end of the device are omitted.
  */
 public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;
@@ -35,14 +36,17 @@ public final class AlignedReader {
   }
 
   /**
-   * For places that nobody needs, as what a disk cannot read there is no reason to go without it:
-   * such blocks read as zeroes.
+   * Returns a reader that reports unreadable blocks as zeroes. It is meant for areas that are not
+   * needed, where a read error is no reason to reject the disk.
    */
   public static AlignedReader pastBadSectors(BlockDevice device) {
     return new AlignedReader(device, 0, device.sizeBytes(), true);
   }
 
-  /** Reads a part of this device as if that were a device of its own, which can be read. */
+  /**
+   * Returns a reader that treats a part of this device as a separate device. That reader does not
+   * ignore read errors.
+   */
   public AlignedReader within(SectorRange part) {
     return new AlignedReader(device, start + part.startBytes(), part.lengthBytes(), false);
   }
@@ -52,8 +56,8 @@ public final class AlignedReader {
   }
 
   /**
-   * The bytes from the offset, fewer than asked for only at the end of the device, little-endian;
-   * good until the next call.
+   * Reads bytes at an offset into a little-endian buffer, which is valid until the next call.
+   * Returns fewer bytes than requested only at the end of the device.
    */
   public ByteBuffer read(long offset, int length) throws IOException {
     long first = start + offset;
@@ -95,7 +99,8 @@ public final class AlignedReader {
   private ByteBuffer room(int length) {
     if (buffer.capacity() < length) {
       int alignment = Math.max(MEMORY_ALIGNMENT, minimum);
-      int whole = Math.ceilDiv(length, alignment) * alignment; // a slice ends aligned, too
+      // The end of an aligned slice is aligned too.
+      int whole = Math.ceilDiv(length, alignment) * alignment;
       buffer = ByteBuffer.allocateDirect(whole + alignment).alignedSlice(alignment);
     }
     return buffer.clear();

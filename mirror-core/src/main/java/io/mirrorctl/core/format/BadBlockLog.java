@@ -15,18 +15,19 @@ import java.util.List;
 import java.util.stream.Stream;
 
 /**
- * The sectors of one member that cannot be read and must not be served from it.
+ * The list of a member's sectors that are unreadable and must not be served from that member.
  *
- * <p>On disk: entries of 64 bits, {@code start << 10 | length}, in units of {@code 1 <<
- * bblog_shift} sectors, ended by an entry of all ones or the end of the log.
+ * <p>On disk, each entry has 64 bits, {@code start << 10 | length}, in units of {@code 1 <<
+ * bblog_shift} sectors. The list ends with an entry of all ones or at the end of the log.
  *
- * @param ranges device sectors, data offset included; ascending, apart from each other, none empty
+ * @param ranges non-empty, non-adjacent ranges of device sectors, including the data offset, in
+ *     ascending order
  */
 public record BadBlockLog(ImmutableList<SectorRange> ranges) {
-  /** Nothing is bad. */
+  /** A log without bad sectors. */
   public static final BadBlockLog EMPTY = new BadBlockLog(ImmutableList.of());
 
-  /** The longest run one entry may hold, in units. */
+  /** The maximum length of one entry, in units. */
   static final int MAX_ENTRY_UNITS = 512;
 
   private static final int LENGTH_BITS = 10;
@@ -43,12 +44,12 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     }
   }
 
-  /** A log of one range. */
+  /** Returns a log that contains one range. */
   public static BadBlockLog of(SectorRange range) {
     return range.isEmpty() ? EMPTY : new BadBlockLog(ImmutableList.of(range));
   }
 
-  /** A log of these ranges, in any order, overlapping or not. */
+  /** Returns a log of the given ranges, which may overlap and be in any order. */
   public static BadBlockLog of(Iterable<SectorRange> ranges) {
     RangeSet<Long> set = TreeRangeSet.create();
     ranges.forEach(range -> set.add(toRange(range)));
@@ -76,12 +77,12 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return ranges.isEmpty();
   }
 
-  /** Whether any of these device sectors is bad. */
+  /** Returns whether any of the given device sectors is bad. */
   public boolean overlaps(SectorRange sectors) {
     return ranges.stream().anyMatch(sectors::overlaps);
   }
 
-  /** What is bad here or there. */
+  /** Returns the union of this log and another log. */
   public BadBlockLog with(BadBlockLog other) {
     if (other.isEmpty()) {
       return this;
@@ -91,14 +92,14 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return of(set);
   }
 
-  /** This log without these device sectors: they were written again. */
+  /** Returns this log without the given device sectors, which have been rewritten. */
   public BadBlockLog without(SectorRange sectors) {
     RangeSet<Long> set = toSet();
     set.remove(toRange(sectors));
     return of(set);
   }
 
-  /** What is bad here and not there. */
+  /** Returns the sectors that are in this log but not in the other log. */
   public BadBlockLog without(BadBlockLog other) {
     if (isEmpty() || other.isEmpty()) {
       return this;
@@ -108,12 +109,15 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return of(set);
   }
 
-  /** What is bad here and there. */
+  /** Returns the intersection of this log and another log. */
   public BadBlockLog and(BadBlockLog other) {
     return other.isEmpty() ? EMPTY : without(without(other));
   }
 
-  /** These sectors in parts, each of which another log has as a whole or not at all. */
+  /**
+   * Splits this log's ranges into parts, so that each of the other logs contains each part either
+   * completely or not at all.
+   */
   public List<SectorRange> cutBy(Collection<BadBlockLog> others) {
     List<BadBlockLog> parts = List.of(this);
     for (BadBlockLog other : others) {
@@ -127,7 +131,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return parts.stream().flatMap(part -> part.ranges().stream()).toList();
   }
 
-  /** The same ranges, widened to whole units of so many sectors. */
+  /** Returns the same ranges, widened to whole units of the given number of sectors. */
   public BadBlockLog inUnitsOf(long sectors) {
     return of(
         ranges.stream()
@@ -138,7 +142,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
             .toList());
   }
 
-  /** The same ranges so many sectors further on. */
+  /** Returns the same ranges, shifted by the given number of sectors. */
   public BadBlockLog moved(long sectors) {
     return new BadBlockLog(
         ranges.stream()
@@ -146,17 +150,17 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
             .collect(ImmutableList.toImmutableList()));
   }
 
-  /** How many are bad. */
+  /** Returns the number of bad sectors. */
   public long sectors() {
     return ranges.stream().mapToLong(SectorRange::length).sum();
   }
 
   /**
-   * Reads a log.
+   * Decodes a log.
    *
-   * @param bytes the whole log, position at its start; not changed
+   * @param bytes the whole log, starting at the buffer's position; the buffer is not changed
    * @param shift the superblock's {@code bblog_shift}
-   * @param deviceSectors size of the device
+   * @param deviceSectors the size of the device
    */
   public static BadBlockLogRead decode(ByteBuffer bytes, int shift, long deviceSectors) {
     if (shift < 0 || shift > MAX_SHIFT) {
@@ -177,7 +181,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
       }
       if (start >= deviceUnits || length > deviceUnits - start) {
         return corrupt(
-            at, "a place on the device", "%s+%s, shift %s".formatted(start, length, shift));
+            at, "a range within the device", "%s+%s, shift %s".formatted(start, length, shift));
       }
       found.add(SectorRange.ofLength(start << shift, length << shift));
     }
@@ -188,7 +192,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return new BadBlockLogRead.Corrupt("bad block entry " + at / Long.BYTES, expected, found);
   }
 
-  /** Whether this log can be written into that many sectors. */
+  /** Returns whether this log fits into the given number of sectors. */
   public boolean fits(int shift, int bblogSectors) {
     return entries(shift) <= (long) bblogSectors * SectorRange.SECTOR_BYTES / Long.BYTES;
   }
@@ -199,18 +203,21 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
         .sum();
   }
 
-  /** The range in units of the log, widened to whole ones: too much is safe, too little is not. */
+  /**
+   * Converts a range to units of the log. The range is rounded outwards, because marking too much
+   * is safe and marking too little is not.
+   */
   private static SectorRange units(SectorRange range, int shift) {
     return new SectorRange(range.start() >>> shift, ((range.end() - 1) >>> shift) + 1);
   }
 
   /**
-   * The bytes of this log, little-endian, filled up with ones.
+   * Encodes this log in little-endian order, padded with ones.
    *
-   * @throws IllegalArgumentException if it does not {@linkplain #fits fit}
+   * @throws IllegalArgumentException if the log does not {@linkplain #fits fit}
    */
   public ByteBuffer encode(int shift, int bblogSectors) {
-    checkArgument(shift >= 0 && shift <= MAX_SHIFT, "bblog_shift %s", shift);
+    checkArgument(shift >= 0 && shift <= MAX_SHIFT, "invalid bblog_shift %s", shift);
     checkArgument(
         fits(shift, bblogSectors),
         "%s bad blocks do not fit into a log of %s sectors",

@@ -1,15 +1,18 @@
 package io.mirrorctl.core.format;
 
-/** What was found where the bad-block log of a member should be. */
+/** The result of reading a member's bad-block log. */
 public sealed interface BadBlockLogRead {
 
-  /** A log, every entry on the device. */
+  /** A valid log, all of whose entries are within the device. */
   record Valid(BadBlockLog log) implements BadBlockLogRead {}
 
-  /** The superblock says that nothing is bad, or there is no log; what lies there was not read. */
+  /**
+   * The superblock indicates that there are no bad sectors or that there is no log, so the log area
+   * was not read.
+   */
   record Absent() implements BadBlockLogRead {}
 
-  /** A log that cannot be right: any sector of the member may be bad. */
+  /** An invalid log, which means that any sector of the member may be bad. */
   record Corrupt(String field, String expected, String found) implements BadBlockLogRead {
     @Override
     public String toString() {

@@ -5,35 +5,39 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Where members of a clustered array have a bad-block log if it was made with one, which Linux's
- * tools do not do: two places side by side before the claim blocks. A change of the log goes to the
- * place that does not count, and counts with the superblock that points to that place: so there is
- * no half of a log, nor one that is older or newer than its superblock.
+ * The location of the bad-block log on the members of a clustered array that was created with such
+ * a log, which Linux's tools do not do. The log has two adjacent locations before the blocks of the
+ * ownership record. An update is written to the inactive location, and takes effect with the
+ * superblock that points to that location. A log is therefore never partly written, and never older
+ * or newer than its superblock.
  *
- * <p>A member of any other clustered array gets a <em>temporary</em> log when it is filled and no
- * member can read some sectors. It has the log until that is empty again. The two places before the
- * usual ones mark a log as temporary; earlier releases use it like any other.
+ * <p>A member of any other clustered array gets a <em>temporary</em> log if some sectors are
+ * unreadable on all members while it is being rebuilt. It keeps the log until the log is empty
+ * again. A temporary log is recognized by its use of the two locations before the usual ones;
+ * earlier releases treat it like any other log.
  *
- * <p>mdadm gives a log to disks that it adds to a clustered array, too, always shortly after the
- * superblock. Nothing is to be logged there, as Linux's nodes would not notify each other.
+ * <p>mdadm also gives a log to disks that it adds to a clustered array, always shortly after the
+ * superblock. Nothing may be recorded in that log, because Linux nodes would not notify each other.
  *
- * <p>Units: sectors; offsets count from the superblock.
+ * <p>Units: sectors. Offsets are relative to the superblock.
  */
 public final class BadBlockPlaces {
   static final int SECTORS = 8;
 
-  /** The least that mdadm leaves before the data by default. */
+  /** The smallest data offset that mdadm uses by default. */
   private static final long LEAST_DATA_OFFSET = 2048;
 
   private BadBlockPlaces() {}
 
-  /** The first of the two on a new member. */
+  /** Returns the first of the two locations on a new member. */
   static long first(long dataOffset, int slots) {
     long end = dataOffset - ClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
     return (end / (2 * SECTORS) - 1) * (2 * SECTORS);
   }
 
-  /** Whether places that this member cannot write are logged, for all nodes. */
+  /**
+   * Returns whether sectors that this member cannot write are recorded in a log that all nodes use.
+   */
   public static boolean areOn(Superblock member) {
     return member.has(Feature.CLUSTERED)
         && member.bblogSize() == SECTORS
@@ -42,9 +46,9 @@ public final class BadBlockPlaces {
   }
 
   /**
-   * The superblock of a member with a temporary log; empty if there is no room for one.
+   * Returns the member's superblock with a temporary log, or empty if there is no room for the log.
    *
-   * @param bitmap where the slots of the member lie
+   * @param bitmap the location of the member's bitmap slots
    */
   public static Optional<Superblock> withTemporaryLog(Superblock member, BitmapArea bitmap) {
     int offset = temporary(member, bitmap.slots());
@@ -60,7 +64,7 @@ public final class BadBlockPlaces {
     return isFree ? Optional.of(with) : Optional.empty();
   }
 
-  /** Whether this member has a log only until it is empty. */
+  /** Returns whether the member's log is temporary, and is removed once it is empty. */
   public static boolean isTemporary(Superblock member, int slots) {
     return areOn(member) && (member.bblogOffset() & ~SECTORS) == temporary(member, slots);
   }
@@ -69,7 +73,7 @@ public final class BadBlockPlaces {
     return (int) first(member.dataOffset(), slots) - 2 * SECTORS;
   }
 
-  /** The place beside this one. */
+  /** Returns the other of the two locations. */
   public static int other(int offset) {
     return offset ^ SECTORS;
   }

@@ -5,86 +5,92 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * How a write-intent bitmap divides an array into chunks, and what one slot takes on disk.
+ * The division of an array into the chunks of a write-intent bitmap, and the resulting size of a
+ * slot on disk.
  *
- * @param syncSizeSectors sectors of the array the bitmap covers; positive
- * @param chunkBytes bytes one bit stands for; a power of two, at least 512
+ * @param syncSizeSectors the number of array sectors that the bitmap covers; positive
+ * @param chunkBytes the number of bytes that one bit covers; a power of two, at least 512
  */
 public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
-  /** Bytes of the header at the start of each slot. */
+  /** The size of the header at the start of each slot. */
   public static final int HEADER_BYTES = 256;
 
-  /** Slots begin at multiples of it, counted from slot 0. */
+  /** The page size. Slots begin at multiples of it, relative to slot 0. */
   public static final int PAGE_BYTES = 4096;
 
   /**
-   * The most chunks that are supported: 32 MiB of bits for each slot. A larger array needs larger
-   * chunks.
+   * The maximum number of chunks, which amounts to 32 MiB of bits per slot. A larger array needs
+   * larger chunks.
    */
   public static final long MAX_CHUNKS = 1L << 28;
 
   private static final int BITS_PER_BYTE = 8;
 
   /**
-   * @throws IllegalArgumentException if the chunk size is no power of two or too small, or the
+   * Validates the geometry.
+   *
+   * @throws IllegalArgumentException if the chunk size is too small or not a power of two, or the
    *     array is empty
    */
   public BitmapGeometry {
-    checkArgument(syncSizeSectors > 0, "a bitmap for %s sectors", syncSizeSectors);
+    checkArgument(syncSizeSectors > 0, "cannot create a bitmap for %s sectors", syncSizeSectors);
     checkArgument(
         chunkBytes >= SectorRange.SECTOR_BYTES && Long.bitCount(chunkBytes) == 1,
         "bitmap chunk of %s bytes: must be a power of two, at least 512",
         chunkBytes);
   }
 
-  /** Sectors one bit stands for. */
+  /** Returns the number of sectors that one bit covers. */
   public long chunkSectors() {
     return chunkBytes / SectorRange.SECTOR_BYTES;
   }
 
-  /** Number of chunks; the last may be shorter than the others. */
+  /** Returns the number of chunks. The last chunk may be shorter than the others. */
   public long chunks() {
     return Math.ceilDiv(syncSizeSectors, chunkSectors());
   }
 
-  /** Bytes of bits, without the header. */
+  /** Returns the size of the bits in bytes, excluding the header. */
   public long bitmapBytes() {
     return Math.ceilDiv(chunks(), BITS_PER_BYTE);
   }
 
-  /** Bytes from one slot to the next. */
+  /** Returns the distance in bytes from the start of one slot to the start of the next. */
   public long strideBytes() {
     return Math.ceilDiv(HEADER_BYTES + bitmapBytes(), PAGE_BYTES) * PAGE_BYTES;
   }
 
-  /** Pages of 4096 bytes in a slot, the header in the first. */
+  /** Returns the number of 4096-byte pages in a slot. The first page includes the header. */
   public long pages() {
     return strideBytes() / PAGE_BYTES;
   }
 
-  /** Whether this many chunks are supported. */
+  /** Returns whether the number of chunks is within the supported limit. */
   public boolean isSupported() {
     return chunks() <= MAX_CHUNKS;
   }
 
   /**
-   * This geometry.
+   * Checks that this geometry is supported, and returns it.
    *
-   * @throws IllegalArgumentException if it has more chunks than are supported; the message names
-   *     the smallest chunk size that works
+   * @throws IllegalArgumentException if it has too many chunks; the message names the smallest
+   *     chunk size that works
    */
   public BitmapGeometry requireSupported() {
     checkArgument(isSupported(), "%s", tooManyChunks());
     return this;
   }
 
-  /** Why this geometry is not supported, and what would be, for people. */
+  /**
+   * Returns a message that explains why this geometry is unsupported, and which chunk size would
+   * work.
+   */
   String tooManyChunks() {
-    return "a bitmap of %s chunks is not supported, at most %s are: take chunks of at least %s bytes"
+    return "a bitmap of %s chunks is not supported, the maximum is %s: use chunks of at least %s bytes"
         .formatted(chunks(), MAX_CHUNKS, smallestChunkBytes(syncSizeSectors));
   }
 
-  /** The smallest supported chunk size for an array of this many sectors. */
+  /** Returns the smallest supported chunk size for an array of the given number of sectors. */
   public static long smallestChunkBytes(long syncSizeSectors) {
     long chunkBytes = SectorRange.SECTOR_BYTES;
     while (!new BitmapGeometry(syncSizeSectors, chunkBytes).isSupported()) {
@@ -93,20 +99,21 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
     return chunkBytes;
   }
 
-  /** The array sectors of a chunk. */
+  /** Returns the array sectors that a chunk covers. */
   public SectorRange chunkRange(long chunk) {
-    checkArgument(chunk >= 0 && chunk < chunks(), "chunk %s of %s", chunk, chunks());
+    checkArgument(
+        chunk >= 0 && chunk < chunks(), "chunk %s of %s is out of range", chunk, chunks());
     long start = chunk * chunkSectors();
     return SectorRange.ofLength(start, Math.min(chunkSectors(), syncSizeSectors - start));
   }
 
-  /** The chunk of the first sector of a range that is not empty. */
+  /** Returns the chunk that contains the first sector of a non-empty range. */
   public long firstChunk(SectorRange range) {
     checkInside(range);
     return range.start() / chunkSectors();
   }
 
-  /** The chunk of the last sector of a range that is not empty. */
+  /** Returns the chunk that contains the last sector of a non-empty range. */
   public long lastChunk(SectorRange range) {
     checkInside(range);
     return (range.end() - 1) / chunkSectors();

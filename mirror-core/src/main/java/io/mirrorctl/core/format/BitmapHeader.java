@@ -7,21 +7,21 @@ import java.util.UUID;
 /**
  * The header of one slot of a write-intent bitmap.
  *
- * <p>As in {@link Superblock}, numbers that are unsigned on disk are kept bit for bit; only what
- * {@link BitmapHeaderCodec#decode} calls valid is known to be in range.
+ * <p>As in {@link Superblock}, numbers that are unsigned on disk are kept bit for bit. Values are
+ * known to be in range only if {@link BitmapHeaderCodec#decode} reports the header as valid.
  *
  * @param version {@link #VERSION_INTERNAL} or {@link #VERSION_CLUSTERED}
- * @param uuid that of the array
- * @param events the array's events when this slot's owner last updated it
- * @param eventsCleared the array's events when bits were last allowed to be cleared
- * @param syncSize sectors of the array the bitmap covers
- * @param state {@link #STATE_STALE} and {@link #STATE_WRITE_ERROR}
- * @param chunksize bytes one bit stands for; 32 bits on disk
- * @param daemonSleep seconds between two looks for bits to clear
- * @param writeBehind most writes outstanding to a write-mostly device; 0 for none
- * @param sectorsReserved room for this bitmap; 0 if not known
- * @param nodes number of slots; 0 unless clustered
- * @param clusterName at most 63 bytes of UTF-8; empty unless clustered
+ * @param uuid the array's UUID
+ * @param events the array's event count when the slot's owner last updated the slot
+ * @param eventsCleared the array's event count when bits were last allowed to be cleared
+ * @param syncSize the number of array sectors that the bitmap covers
+ * @param state any combination of {@link #STATE_STALE} and {@link #STATE_WRITE_ERROR}
+ * @param chunksize the number of bytes that one bit covers; 32 bits on disk
+ * @param daemonSleep the number of seconds between two sweeps
+ * @param writeBehind the maximum number of outstanding writes to a write-mostly device; 0 for none
+ * @param sectorsReserved the space reserved for this bitmap; 0 if unknown
+ * @param nodes the number of slots; 0 unless the array is clustered
+ * @param clusterName at most 63 bytes of UTF-8; empty unless the array is clustered
  */
 public record BitmapHeader(
     int version,
@@ -37,10 +37,10 @@ public record BitmapHeader(
     int nodes,
     String clusterName) {
 
-  /** One bitmap, its numbers little-endian. */
+  /** The version with a single bitmap, in little-endian byte order. */
   public static final int VERSION_INTERNAL = 4;
 
-  /** One bitmap for each node. */
+  /** The version with one bitmap for each node. */
   public static final int VERSION_CLUSTERED = 5;
 
   /** State bit: the bitmap missed updates and must not be used. */
@@ -55,7 +55,7 @@ public record BitmapHeader(
       new BitmapHeader(0, new UUID(0, 0), 0, 0, 0, 0, 0, 0, 0, 0, 0, "");
 
   /**
-   * Refuses what has no place on disk.
+   * Rejects values that cannot be stored on disk.
    *
    * @throws IllegalArgumentException if a value is wider than its field
    */
@@ -69,18 +69,18 @@ public record BitmapHeader(
         CLUSTER_NAME_BYTES);
   }
 
-  /** Whether the bits cannot be believed, by the header's own word. */
+  /** Returns whether the header marks the bits as unreliable. */
   public boolean isStale() {
     return (state & (STATE_STALE | STATE_WRITE_ERROR)) != 0;
   }
 
-  /** The number of slots on disk: {@code nodes} if clustered, else 1. */
+  /** Returns the number of slots on disk: {@code nodes} for a clustered bitmap, and 1 otherwise. */
   public int slots() {
     return version == VERSION_CLUSTERED ? nodes : 1;
   }
 
   /**
-   * How the bitmap divides the array.
+   * Returns the division of the array into chunks.
    *
    * @throws IllegalArgumentException if the header is not valid
    */
@@ -88,17 +88,17 @@ public record BitmapHeader(
     return new BitmapGeometry(syncSize, chunksize);
   }
 
-  /** A builder that starts with this header's values. */
+  /** Returns a builder that is initialized with this header's values. */
   public Builder toBuilder() {
     return new Builder();
   }
 
-  /** A builder for an internal bitmap with a daemon sleep of 5 s. */
+  /** Returns a builder for an internal bitmap with a daemon sleep of 5 s. */
   public static Builder builder() {
     return ZERO.toBuilder().version(VERSION_INTERNAL).daemonSleep(5);
   }
 
-  /** Collects the fields of a {@link BitmapHeader}; its setters are documented there. */
+  /** A builder for a {@link BitmapHeader}, which documents the fields. */
   public final class Builder {
     private int version = BitmapHeader.this.version;
     private UUID uuid = BitmapHeader.this.uuid;

@@ -6,14 +6,14 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /**
- * The 256 bytes at the start of each bitmap slot, {@code struct bitmap_super_s} of Linux's
- * md-bitmap.h; all integers little-endian.
+ * The encoder and decoder of the 256-byte header at the start of each bitmap slot, which is {@code
+ * struct bitmap_super_s} in Linux's md-bitmap.h. All integers are little-endian.
  */
 public final class BitmapHeaderCodec {
-  /** Bytes of a header. */
+  /** The size of a header in bytes. */
   public static final int BYTES = BitmapGeometry.HEADER_BYTES;
 
-  /** The most slots a clustered bitmap may have here. */
+  /** The maximum supported number of slots in a clustered bitmap. */
   public static final int MAX_NODES = 256;
 
   public static final int MAGIC = 0x6D746962;
@@ -40,10 +40,10 @@ public final class BitmapHeaderCodec {
   private BitmapHeaderCodec() {}
 
   /**
-   * Reads a header.
+   * Decodes a header.
    *
-   * @param bytes at least {@link #BYTES} from the start of the slot, unless the device ends before;
-   *     neither position nor limit is changed
+   * @param bytes at least {@link #BYTES} from the start of the slot, unless the device ends
+   *     earlier; neither position nor limit is changed
    */
   public static BitmapHeaderRead decode(ByteBuffer bytes) {
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);
@@ -124,7 +124,7 @@ public final class BitmapHeaderCodec {
     return new BitmapHeaderRead.Corrupt(field, expected, found);
   }
 
-  /** A lockless bitmap records the chunk size in sectors. */
+  /** Returns the chunk size in bytes. A lockless bitmap records it in sectors. */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));
     return b.getInt(AT_VERSION) == LocklessBitmap.VERSION
@@ -148,7 +148,9 @@ public final class BitmapHeaderCodec {
         FixedText.get(b, AT_CLUSTER_NAME, CLUSTER_NAME_BYTES));
   }
 
-  /** The {@link #BYTES} of a header, position at their start, little-endian. */
+  /**
+   * Encodes a header into a new little-endian buffer of {@link #BYTES}, positioned at its start.
+   */
   public static ByteBuffer encode(BitmapHeader header) {
     ByteBuffer b = ByteBuffer.allocate(BYTES).order(ByteOrder.LITTLE_ENDIAN);
     encodeInto(b, header);
@@ -156,8 +158,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Writes the {@link #BYTES} of a header over the start of a page, at the buffer's position, which
-   * does not move.
+   * Encodes a header over the first {@link #BYTES} of a page, starting at the buffer's position,
+   * which is not changed.
    */
   public static void encodeInto(ByteBuffer page, BitmapHeader h) {
     ByteBuffer b = page.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -1,15 +1,17 @@
 package io.mirrorctl.core.format;
 
-/** What was found where the header of a bitmap slot should be. */
+/** The result of reading the header of a bitmap slot. */
 public sealed interface BitmapHeaderRead {
 
-  /** A header, every field in its range; the bitmap may still be stale by its own word. */
+  /** A header whose fields are all in range. The header may still mark the bitmap as stale. */
   record Valid(BitmapHeader header) implements BitmapHeaderRead {}
 
-  /** Zeroes: nobody ever wrote a header here. */
+  /** The area contains only zeroes, so no header was ever written there. */
   record Absent() implements BitmapHeaderRead {}
 
-  /** Something else, or a header with a value that cannot be right: the slot's bits are lost. */
+  /**
+   * The area contains something else, or a header with an invalid value. The slot's bits are lost.
+   */
   record Corrupt(String field, String expected, String found) implements BitmapHeaderRead {
     @Override
     public String toString() {
@@ -18,10 +20,10 @@ public sealed interface BitmapHeaderRead {
   }
 
   /**
-   * A header of a kind this engine does not handle.
+   * A header of a kind that this engine does not support.
    *
-   * @param header to be shown; its values are not checked
-   * @param reason for people
+   * @param header the header, for display only; its values are not validated
+   * @param reason a human-readable explanation
    */
   record Unsupported(BitmapHeader header, String reason) implements BitmapHeaderRead {}
 }

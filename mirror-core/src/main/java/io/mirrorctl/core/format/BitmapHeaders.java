@@ -6,10 +6,10 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The headers of all slots of a member, judged by its superblock and by each other.
+ * The headers of all slots of a member, validated against its superblock and against each other.
  *
- * @param reads by slot number
- * @param area where the slots are, if slot 0 can be believed
+ * @param reads the result for each slot, by slot number
+ * @param area the location of the slots, if the header of slot 0 is valid
  */
 record BitmapHeaders(
     BitmapKind kind, ImmutableList<BitmapHeaderRead> reads, Optional<BitmapArea> area) {
@@ -30,7 +30,7 @@ record BitmapHeaders(
           s,
           new BitmapHeaderRead.Corrupt(
               "bitmap_offset",
-              "a place between superblock and data",
+              "a location between superblock and data",
               Integer.toString(s.bitmapOffset())));
     }
     BitmapHeaderRead first = judge(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
@@ -59,7 +59,7 @@ record BitmapHeaders(
     return new BitmapHeaders(kind, reads.build(), Optional.of(area));
   }
 
-  /** Whether any slot, as far as the slots are known, has one of these device sectors. */
+  /** Returns whether any known slot overlaps the given device sectors. */
   boolean overlaps(SectorRange sectors, Superblock s) {
     if (!reads.isEmpty()
         && LocklessBitmap.isIn(reads.getFirst())
@@ -85,7 +85,7 @@ record BitmapHeaders(
     return BitmapHeaderCodec.decode(reader.read(offset, BitmapHeaderCodec.BYTES));
   }
 
-  /** What the superblock has to say to a header. */
+  /** Validates a header against the superblock. */
   private static BitmapHeaderRead judge(BitmapHeaderRead read, Superblock s) {
     if (!(read instanceof BitmapHeaderRead.Valid(BitmapHeader header))) {
       return read;
@@ -103,7 +103,7 @@ record BitmapHeaders(
     return read;
   }
 
-  /** What slot 0 has to say to the header of another slot. */
+  /** Validates another slot's header against the header of slot 0. */
   private static BitmapHeaderRead compare(BitmapHeaderRead read, BitmapHeader first) {
     if (!(read instanceof BitmapHeaderRead.Valid(BitmapHeader header))) {
       return read;
@@ -124,8 +124,9 @@ record BitmapHeaders(
   }
 
   /**
-   * Whether slots for arrays of these sizes lie in the same places: what such a header says is true
-   * of the chunks that both have. A crash while the size changes leaves it so.
+   * Returns whether the slots for arrays of the two sizes are at the same locations. A header with
+   * either size is then valid for the chunks that both sizes have. A crash during a resize leaves
+   * headers in this state.
    */
   private static boolean areAlike(long sectors, long others, long chunkBytes) {
     return sectors == others

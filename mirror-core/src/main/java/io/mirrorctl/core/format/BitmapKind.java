@@ -1,11 +1,11 @@
 package io.mirrorctl.core.format;
 
-/** Where an array notes which chunks may differ between its members. */
+/** The kind of bitmap in which an array records the chunks that may differ between its members. */
 public enum BitmapKind {
   /** One bitmap for each node, version 5 on disk. */
   CLUSTERED,
   /** One bitmap, version 4 on disk. */
   INTERNAL,
-  /** None: after a crash the whole array is resynced. */
+  /** No bitmap. After a crash, the whole array is resynced. */
   NONE
 }

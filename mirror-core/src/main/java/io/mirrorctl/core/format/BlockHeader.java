@@ -7,10 +7,12 @@ import java.util.UUID;
 import java.util.zip.CRC32C;
 
 /**
- * The first 40 bytes of the blocks that this program adds to md's: a text of 16 bytes that names
- * the kind of block, a version, a checksum, and the array's UUID (docs/reference/formats.md).
+ * The common 40-byte header of the metadata blocks that mirrorctl adds to those of md. It consists
+ * of a 16-byte text that names the kind of block, a version, a checksum, and the array's UUID
+ * (docs/reference/formats.md).
  *
- * <p>Buffers are little-endian and hold their block from index 0; positions do not move.
+ * <p>Buffers are little-endian and hold their block starting at index 0. Their positions are not
+ * changed.
  */
 final class BlockHeader {
 
@@ -26,7 +28,10 @@ final class BlockHeader {
     this.magic = magic.getBytes(StandardCharsets.US_ASCII);
   }
 
-  /** A block of so many bytes at the buffer's position: zeroes, and the header but its checksum. */
+  /**
+   * Initializes a block of the given size at the buffer's position with zeroes and the header,
+   * except for its checksum.
+   */
   ByteBuffer begin(ByteBuffer into, int bytes, UUID array) {
     ByteBuffer b = into.slice(into.position(), bytes).order(ByteOrder.LITTLE_ENDIAN);
     b.put(0, new byte[bytes]);
@@ -36,18 +41,19 @@ final class BlockHeader {
     return b;
   }
 
-  /** Writes the checksum of the first so many bytes. */
+  /** Writes the checksum of the block's first {@code bytes} bytes. */
   static void seal(ByteBuffer b, int bytes) {
     b.putInt(AT_CHECKSUM, checksum(b, bytes));
   }
 
-  /** Whether the block is of this kind, whatever its version and its state. */
+  /** Returns whether the block is of this kind, regardless of its version and validity. */
   boolean begins(ByteBuffer b) {
     return b.slice(0, magic.length).equals(ByteBuffer.wrap(magic));
   }
 
   /**
-   * Whether the block is of this kind, version and array, and its first so many bytes are whole.
+   * Returns whether the block has this kind and version, belongs to the given array, and has a
+   * valid checksum over its first {@code bytes} bytes.
    */
   boolean isValid(ByteBuffer b, int bytes, UUID array) {
     return b.limit() >= bytes
@@ -57,7 +63,9 @@ final class BlockHeader {
         && MdUuid.at(b, AT_ARRAY).equals(array);
   }
 
-  /** CRC-32C of the first so many bytes, those of the checksum taken as zero. */
+  /**
+   * Returns the CRC-32C of the first {@code bytes} bytes, with the checksum field treated as zero.
+   */
   static int checksum(ByteBuffer b, int bytes) {
     var crc = new CRC32C();
     crc.update(b.slice(0, AT_CHECKSUM));

@@ -6,29 +6,31 @@ import static com.google.common.base.Preconditions.checkElementIndex;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * Where each member keeps the checksums of an array: docs/reference/formats.md. The area follows
- * the array's data, so clients, copies and Linux do not see it. It holds a label, then the marks of
- * each slot, then the pages.
+ * The layout of the area in which each member stores the checksums of an array; see
+ * docs/reference/formats.md. The area follows the array's data, so it is invisible to clients, to
+ * copying, and to Linux. It contains a label, then the marks of each slot, and then the pages.
  *
- * <p>A <em>value</em> is the checksum of one block of the array, a <em>page</em> holds the values
- * of adjoining blocks, and a <em>mark</em> is a bit that says that a page does not count.
+ * <p>A <em>value</em> is the checksum of one block of the array. A <em>page</em> holds the values
+ * of adjacent blocks. A <em>mark</em> is a bit that indicates that a page is not valid.
  *
- * <p>Units: places are bytes from the start of the array's data.
+ * <p>Units: offsets are bytes from the start of the array's data.
  *
- * @param arrayBytes size of the array; a last block that is not whole has no value
- * @param slots of the array's bitmap
- * @param valuesPerPage {@link #MOST_VALUES}; fewer give a small array several pages
+ * @param arrayBytes the size of the array; a partial last block has no value
+ * @param slots the number of slots in the array's bitmap
+ * @param valuesPerPage normally {@link #MOST_VALUES}; a lower number gives a small array several
+ *     pages
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
-   * The data that one value stands for; also the size of the label, a page and a block of marks.
+   * The amount of data that one value covers. It is also the size of the label, of a page, and of a
+   * block of marks.
    */
   public static final int BLOCK_BYTES = 4096;
 
-  /** As many as a page has room for. */
+  /** The number of values that fit into a page. */
   public static final int MOST_VALUES = 1000;
 
-  /** So many marks are in one block. */
+  /** The number of marks in one block. */
   public static final int MARKS_PER_BLOCK = MOST_VALUES * Integer.SIZE;
 
   private static final long MOST_PAGES = 1 << 28;
@@ -36,13 +38,16 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   public ChecksumArea {
     checkArgument(
         isPossible(arrayBytes, slots, valuesPerPage),
-        "no checksums: %s bytes, %s slots, %s values in a page",
+        "invalid checksum area: %s bytes, %s slots, %s values in a page",
         arrayBytes,
         slots,
         valuesPerPage);
   }
 
-  /** Whether there is such an area: the array has one block at least, and about 1 PB at most. */
+  /**
+   * Returns whether the parameters describe a valid area. The array must have at least one block,
+   * and at most about 1 PB.
+   */
   public static boolean isPossible(long arrayBytes, int slots, int valuesPerPage) {
     return slots >= 1
         && slots <= BitmapHeaderCodec.MAX_NODES
@@ -52,7 +57,10 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
         && arrayBytes / BLOCK_BYTES <= MOST_PAGES * valuesPerPage;
   }
 
-  /** Bytes of the largest array that fits into this room with its checksums; 0 if none does. */
+  /**
+   * Returns the size in bytes of the largest array that fits into the given space together with its
+   * checksums, or 0 if none fits.
+   */
   public static long largestArray(long roomBytes, int slots, int valuesPerPage) {
     long fits = 0;
     long tooMany = Math.min(roomBytes / BLOCK_BYTES, MOST_PAGES * valuesPerPage) + 1;
@@ -67,7 +75,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return fits * BLOCK_BYTES;
   }
 
-  /** Where the label of an array of this size is, if it has one. */
+  /** Returns the offset at which an array of the given size has its label, if it has one. */
   public static long labelAt(long arrayBytes) {
     return Math.ceilDiv(arrayBytes, BLOCK_BYTES) * BLOCK_BYTES;
   }
@@ -77,7 +85,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return new ChecksumArea(bytes, slots, valuesPerPage);
   }
 
-  /** How many blocks can have a value. */
+  /** Returns the number of blocks that can have a value. */
   public long blocks() {
     return arrayBytes / BLOCK_BYTES;
   }
@@ -86,51 +94,51 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return (int) Math.ceilDiv(blocks(), valuesPerPage);
   }
 
-  /** How many blocks of marks each slot has. */
+  /** Returns the number of blocks of marks in each slot. */
   public int markBlocks() {
     return Math.ceilDiv(pages(), MARKS_PER_BLOCK);
   }
 
-  /** Where a block of marks is. */
+  /** Returns the offset of a block of marks. */
   public long marksAt(int slot, int index) {
     checkElementIndex(slot, slots, "slot");
     checkElementIndex(index, markBlocks(), "block of marks");
     return labelAt(arrayBytes) + (1 + (long) slot * markBlocks() + index) * BLOCK_BYTES;
   }
 
-  /** Where a page is. */
+  /** Returns the offset of a page. */
   public long pageAt(int page) {
     checkElementIndex(page, pages(), "page");
     return labelAt(arrayBytes) + (1 + (long) slots * markBlocks() + page) * BLOCK_BYTES;
   }
 
-  /** Where the area ends: so much room a member needs. */
+  /** Returns the offset of the area's end, which is the space that a member needs. */
   public long end() {
     return pageAt(pages() - 1) + BLOCK_BYTES;
   }
 
-  /** The page that has the value of this block. */
+  /** Returns the page that holds the value of the given block. */
   public int pageOf(long block) {
     return (int) (block / valuesPerPage);
   }
 
-  /** The first page with values for this range. */
+  /** Returns the first page that holds values for the given range. */
   public int firstPage(SectorRange range) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** The page after the last one with values for this range. */
+  /** Returns the page after the last page that holds values for the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);
   }
 
-  /** How many values a page has: the last one may have fewer than the others. */
+  /** Returns the number of values in a page. The last page may have fewer than the others. */
   public int valuesOf(int page) {
     return (int) Math.min(valuesPerPage, blocks() - (long) page * valuesPerPage);
   }
 
-  /** The sectors of the array that a page stands for. */
+  /** Returns the array sectors that a page covers. */
   public SectorRange rangeOf(int page) {
     return SectorRange.coveringBytes(
         (long) page * valuesPerPage * BLOCK_BYTES, (long) valuesOf(page) * BLOCK_BYTES);

@@ -10,10 +10,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The blocks of a {@link ChecksumArea} as bytes: docs/reference/formats.md. Each says what it is
- * and where it belongs, so a block that is torn, rotten or misplaced is not taken.
+ * The encoder and decoder of the blocks in a {@link ChecksumArea}; see docs/reference/formats.md.
+ * Each block records its kind and its position, so that a torn, corrupt or misplaced block is
+ * rejected.
  *
- * <p>Each buffer holds its block from its position on; positions do not move.
+ * <p>Each buffer holds its block starting at its position, which is not changed.
  */
 public final class ChecksumCodec {
   private static final BlockHeader LABEL = new BlockHeader("MirrorSumsLabel\n");
@@ -34,23 +35,23 @@ public final class ChecksumCodec {
   private ChecksumCodec() {}
 
   /**
-   * Says that an array is to have checksums.
+   * The label that enables checksums for an array.
    *
-   * @param verifiesAll whether each read is verified, whatever that costs
+   * @param verifiesAll whether every read is verified, regardless of the cost
    */
   public record Label(ChecksumArea area, boolean verifiesAll) {}
 
   /**
-   * The values of adjoining blocks.
+   * The checksums of adjacent blocks.
    *
-   * @param number higher than that of all earlier states of the page
-   * @param values 0 where a block has none
+   * @param number a sequence number that is higher than that of all earlier versions of the page
+   * @param values the checksums, with 0 for a block that has none
    */
   public record Page(long number, ImmutableIntArray values) {
-    /** What counts if no member has a valid copy. */
+    /** The page that is assumed if no member has a valid copy. */
     public static final Page EMPTY = new Page(0, ImmutableIntArray.of());
 
-    /** The value of the page's block with this index; 0 if it has none. */
+    /** Returns the checksum of the block with the given index in the page, or 0 if it has none. */
     public int value(int index) {
       return index < values.length() ? values.get(index) : 0;
     }
@@ -66,9 +67,10 @@ public final class ChecksumCodec {
   }
 
   /**
-   * The label of an array of this size and so many slots; empty if this is none.
+   * Decodes the label of an array with the given size and number of slots. Returns empty if the
+   * block is not such a label.
    *
-   * @param block at {@link ChecksumArea#labelAt}
+   * @param block the block at {@link ChecksumArea#labelAt}
    */
   public static Optional<Label> label(ByteBuffer block, UUID array, long arrayBytes, int slots) {
     return valid(block, LABEL, array)
@@ -83,7 +85,7 @@ public final class ChecksumCodec {
   /**
    * Encodes a block of a slot's marks.
    *
-   * @param marks bit 0 is that of the first page of this block
+   * @param marks the marks; bit 0 belongs to the first page that this block covers
    */
   public static void encodeMarks(ByteBuffer into, UUID array, int slot, int index, BitSet marks) {
     ByteBuffer b = MARKS.begin(into, BLOCK_BYTES, array);
@@ -93,7 +95,7 @@ public final class ChecksumCodec {
     BlockHeader.seal(b, BLOCK_BYTES);
   }
 
-  /** The marks in a block; empty if it is not this block of this slot. */
+  /** Decodes a block of marks. Returns empty if it is not the given block of the given slot. */
   public static Optional<BitSet> marks(ByteBuffer block, UUID array, int slot, int index) {
     return valid(block, MARKS, array)
         .filter(b -> b.getLong(AT_INDEX) == index && b.getLong(AT_SLOT) == slot)
@@ -108,7 +110,7 @@ public final class ChecksumCodec {
     BlockHeader.seal(b, BLOCK_BYTES);
   }
 
-  /** The page in a block; empty if it is not the page with this index. */
+  /** Decodes a page. Returns empty if the block is not the page with the given index. */
   public static Optional<Page> page(ByteBuffer block, UUID array, int index) {
     return valid(block, PAGE, array)
         .filter(b -> b.getLong(AT_INDEX) == index)

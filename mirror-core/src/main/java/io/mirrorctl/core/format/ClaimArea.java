@@ -14,14 +14,18 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Where the claim blocks lie on a member: one for each slot, in the gap after the bitmap that Linux
- * and mdadm leave alone, right before the data.
+ * The location of the claim blocks, which form the ownership record, on a member. There is one
+ * block for each slot, immediately before the data, in the gap after the bitmap that Linux and
+ * mdadm do not use.
  *
- * @param startSector device sector of the block of slot 0
- * @param slots number of slots
+ * @param startSector the device sector of the block of slot 0
+ * @param slots the number of slots
  */
 public record ClaimArea(long startSector, int slots) {
-  /** Bytes of a block: no node's write touches another one's, on disks with large sectors too. */
+  /**
+   * The size of a block. It ensures that one node's write never touches another node's block, even
+   * on disks with large sectors.
+   */
   public static final int BLOCK_BYTES = 4096;
 
   static final int BLOCK_SECTORS = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
@@ -29,14 +33,18 @@ public record ClaimArea(long startSector, int slots) {
   private static final int READ_BYTES = 64 << 10;
 
   public ClaimArea {
-    checkArgument(startSector > 0 && slots > 0, "%s blocks at sector %s", slots, startSector);
+    checkArgument(
+        startSector > 0 && slots > 0,
+        "invalid claim area of %s blocks at sector %s",
+        slots,
+        startSector);
   }
 
   /**
-   * The place on a member.
+   * Returns the location on a member.
    *
-   * @param bitmap where the slots of its bitmap lie
-   * @return empty if there is no room, or something else lies there
+   * @param bitmap the location of the member's bitmap slots
+   * @return empty if there is no room, or other metadata is stored there
    */
   public static Optional<ClaimArea> of(Superblock member, BitmapArea bitmap) {
     long end = member.dataOffset() / BLOCK_SECTORS * BLOCK_SECTORS;
@@ -51,34 +59,37 @@ public record ClaimArea(long startSector, int slots) {
     return free ? Optional.of(area) : Optional.empty();
   }
 
-  /** Linux may write there whatever the superblock's features say. */
+  /**
+   * Returns the sectors of the bad-block log, to which Linux may write regardless of the
+   * superblock's features.
+   */
   static SectorRange log(Superblock member) {
     long start = Math.max(0, member.superOffset() + member.bblogOffset());
     return SectorRange.ofLength(start, Math.max(0, member.bblogSize()));
   }
 
-  /** Sectors that so many slots need. */
+  /** Returns the number of sectors that the given number of slots needs. */
   public static long sectors(int slots) {
     return (long) slots * BLOCK_SECTORS;
   }
 
-  /** Whether blocks can be written on this device without touching others. */
+  /** Returns whether a block can be written on the device without touching adjacent blocks. */
   public static boolean fits(BlockDevice device) {
     return device.blockSizes().minimum() <= BLOCK_BYTES;
   }
 
-  /** Device sectors of all blocks. */
+  /** Returns the device sectors of all blocks. */
   public SectorRange range() {
     return SectorRange.ofLength(startSector, sectors(slots));
   }
 
-  /** Device byte at which a slot's block begins. */
+  /** Returns the byte offset on the device at which a slot's block begins. */
   public long offsetBytes(int slot) {
     checkElementIndex(slot, slots, "slot");
     return range().startBytes() + (long) slot * BLOCK_BYTES;
   }
 
-  /** Reads the blocks of all slots, in their order. */
+  /** Reads the blocks of all slots, in slot order. */
   public ImmutableList<ClaimRead> read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     ImmutableList.Builder<ClaimRead> reads = ImmutableList.builder();
@@ -96,7 +107,7 @@ public record ClaimArea(long startSector, int slots) {
     return reads.build();
   }
 
-  /** Writes the block of its slot. */
+  /** Writes a block to the location of its slot. */
   public void write(BlockDevice device, ClaimBlock block, Set<WriteOption> options)
       throws IOException {
     ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);
@@ -108,7 +119,7 @@ public record ClaimArea(long startSector, int slots) {
     }
   }
 
-  /** Writes zeroes over all blocks; not flushed. */
+  /** Overwrites all blocks with zeroes, without flushing. */
   public void clear(BlockDevice device) throws IOException {
     for (int slot = 0; slot < slots; slot++) {
       ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);

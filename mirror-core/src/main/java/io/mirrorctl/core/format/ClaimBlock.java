@@ -5,18 +5,20 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.UUID;
 
 /**
- * What a node writes on the members of an array that it has in use: docs/reference/formats.md.
+ * The ownership record that a node writes on the members of an array that it is using; see
+ * docs/reference/formats.md.
  *
- * @param array UUID of the array; a block that names another array is left over from what was here
- *     before
- * @param slot whose block it is: the node's slot, 0 for a node that has the array for itself
- * @param owner in whose name
- * @param state whether it is still in use
- * @param epoch of the owner's view of its cluster, for people
- * @param intervalMillis how often the block is written while the array is in use
- * @param counter rises with each writing
- * @param writtenMillis calendar time of the writing by the owner's clock, in milliseconds since
- *     1970; for people
+ * @param array the array's UUID; a block that names another array is left over from earlier use of
+ *     the disk
+ * @param slot the slot to which the block belongs: the node's slot, or 0 for a node that uses the
+ *     array exclusively
+ * @param owner the node that wrote the block
+ * @param state whether the array is still in use
+ * @param epoch the epoch of the owner's view of its cluster; informational
+ * @param intervalMillis the interval at which the block is rewritten while the array is in use
+ * @param counter a counter that increases with each write
+ * @param writtenMillis the time of the write according to the owner's clock, in milliseconds since
+ *     1970; informational
  */
 public record ClaimBlock(
     UUID array,
@@ -27,10 +29,10 @@ public record ClaimBlock(
     int intervalMillis,
     long counter,
     long writtenMillis) {
-  /** The shortest and the longest interval that a block may record. */
+  /** The shortest interval that a block may record. */
   public static final int MIN_INTERVAL_MILLIS = 100;
 
-  /** See {@link #MIN_INTERVAL_MILLIS}. */
+  /** The longest interval that a block may record. */
   public static final int MAX_INTERVAL_MILLIS = 20_000;
 
   /** Whether the array is in use. */
@@ -43,7 +45,7 @@ public record ClaimBlock(
     checkArgument(slot >= 0 && slot < BitmapHeaderCodec.MAX_NODES, "slot %s", slot);
     checkArgument(
         intervalMillis >= MIN_INTERVAL_MILLIS && intervalMillis <= MAX_INTERVAL_MILLIS,
-        "an interval of %s ms",
+        "an interval of %s ms is out of range",
         intervalMillis);
   }
 

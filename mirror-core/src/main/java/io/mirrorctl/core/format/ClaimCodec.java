@@ -10,8 +10,8 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A claim block as bytes: docs/reference/formats.md. All content lies in the first 512 bytes, which
- * every disk writes whole or not at all.
+ * The encoder and decoder of a claim block; see docs/reference/formats.md. All content is in the
+ * first 512 bytes, which every disk writes atomically.
  */
 public final class ClaimCodec {
   /** The size of the content; the rest of the block is zero. */
@@ -38,10 +38,11 @@ public final class ClaimCodec {
   private ClaimCodec() {}
 
   /**
-   * Reads a block.
+   * Decodes a block.
    *
-   * @param bytes at least {@link #BYTES}, from its start; neither position nor limit is changed
-   * @param slot whose block belongs there
+   * @param bytes at least {@link #BYTES}, from the start of the block; neither position nor limit
+   *     is changed
+   * @param slot the slot whose block is expected at this location
    */
   static ClaimRead decode(ByteBuffer bytes, int slot) {
     if (bytes.remaining() < BYTES) {
@@ -92,7 +93,10 @@ public final class ClaimCodec {
             b.getLong(AT_WRITTEN)));
   }
 
-  /** Fills the buffer from its position to its limit, at least {@link #BYTES}, with a block. */
+  /**
+   * Encodes a block into the buffer from its position to its limit, which must be at least {@link
+   * #BYTES}.
+   */
   public static void encodeInto(ByteBuffer into, ClaimBlock block) {
     ByteBuffer b = HEADER.begin(into, into.remaining(), block.array());
     MdUuid.put(b, AT_ENSEMBLE, block.owner().ensemble());
@@ -108,7 +112,7 @@ public final class ClaimCodec {
     BlockHeader.seal(b, BYTES);
   }
 
-  /** As much of a name as fits. */
+  /** Truncates a name to the given number of bytes. */
   private static String fitting(String name, int bytes) {
     int length = name.length();
     while (FixedText.bytesOf(name.substring(0, length)).length > bytes) {

@@ -3,23 +3,24 @@ package io.mirrorctl.core.format;
 import java.util.UUID;
 
 /**
- * In whose name an array is in use.
+ * The identity of the node that is using an array.
  *
- * @param ensemble what all nodes have in common that may use the array together: a random number
- *     that a cluster keeps in its ZooKeeper; of a node that has the array for itself one that only
- *     this use of it has
- * @param cluster name of the cluster, for people; empty for a node that has the array for itself
- * @param node name of the node, for people
- * @param incarnation of the node in its cluster, else 0
+ * @param ensemble the ID shared by all nodes that may use the array together. For a cluster it is a
+ *     random number that is stored in ZooKeeper; for a node that uses the array exclusively it is
+ *     unique to that use
+ * @param cluster the human-readable name of the cluster; empty for a node that uses the array
+ *     exclusively
+ * @param node the human-readable name of the node
+ * @param incarnation the node's incarnation in its cluster, or 0 if there is no cluster
  */
 public record ClaimOwner(UUID ensemble, String cluster, String node, long incarnation) {
 
-  /** A node that uses the array together with others of its cluster. */
+  /** Returns the identity of a node that shares the array with the other nodes of its cluster. */
   public static ClaimOwner ofCluster(UUID ensemble, String cluster, String node, long incarnation) {
     return new ClaimOwner(ensemble, cluster, node, incarnation);
   }
 
-  /** A node that has the array for itself. */
+  /** Returns the identity of a node that uses the array exclusively. */
   public static ClaimOwner alone(UUID use, String node) {
     return new ClaimOwner(use, "", node, 0);
   }
@@ -27,7 +28,7 @@ public record ClaimOwner(UUID ensemble, String cluster, String node, long incarn
   @Override
   public String toString() {
     return cluster.isEmpty()
-        ? "node %s, which has it for itself".formatted(node)
+        ? "node %s, which uses it outside any cluster".formatted(node)
         : "node %s of cluster %s".formatted(node, cluster);
   }
 }

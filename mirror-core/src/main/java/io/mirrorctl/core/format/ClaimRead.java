@@ -1,15 +1,18 @@
 package io.mirrorctl.core.format;
 
-/** What was found where the claim block of a slot should be. */
+/** The result of reading the claim block of a slot. */
 public sealed interface ClaimRead {
 
-  /** A block, every field in its range. */
+  /** A block whose fields are all in range. */
   record Valid(ClaimBlock block) implements ClaimRead {}
 
-  /** Zeroes, or anything that does not begin as a claim block does: nobody wrote one. */
+  /**
+   * Zeroes, or other data that does not begin like a claim block, which means that no block was
+   * written.
+   */
   record Absent() implements ClaimRead {}
 
-  /** It begins as one does, and cannot be right. */
+  /** Data that begins like a claim block but is invalid. */
   record Corrupt(String field, String expected, String found) implements ClaimRead {
     @Override
     public String toString() {
@@ -18,9 +21,9 @@ public sealed interface ClaimRead {
   }
 
   /**
-   * A block of a later version of this program, so nobody knows what it says.
+   * A block from a later version of mirrorctl, whose content cannot be interpreted.
    *
-   * @param checksum of its bytes, by which a change can be seen
+   * @param checksum the checksum of the block's bytes, by which a change can be detected
    */
   record Unsupported(int version, int checksum) implements ClaimRead {}
 }

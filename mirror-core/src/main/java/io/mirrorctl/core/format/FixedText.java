@@ -11,8 +11,9 @@ import java.nio.charset.CodingErrorAction;
 import java.nio.charset.StandardCharsets;
 
 /**
- * Text in a field of fixed width, padded with NULs, without loss in either direction: it is UTF-8,
- * and a byte that is not becomes the lone surrogate U+DC00 + byte, which no UTF-8 text yields.
+ * A lossless encoder and decoder for text in a fixed-width field that is padded with NULs. The text
+ * is UTF-8. An invalid byte is decoded as the lone surrogate U+DC00 + byte, which valid UTF-8 never
+ * produces.
  */
 final class FixedText {
   private static final int ESCAPE = 0xDC00;
@@ -52,7 +53,9 @@ final class FixedText {
     }
   }
 
-  /** The text as it goes to disk; its length is what must fit. */
+  /**
+   * Returns the text as it is stored on disk. The result's length is what must fit into the field.
+   */
   static byte[] bytesOf(String text) {
     var out = new ByteArrayOutputStream(text.length());
     for (int i = 0; i < text.length(); ) {
@@ -61,7 +64,7 @@ final class FixedText {
       if (point >= Character.MIN_SURROGATE && point <= Character.MAX_SURROGATE) {
         checkArgument(
             point >= ESCAPE + 0x80 && point <= ESCAPE + 0xFF,
-            "the text holds half of a character, U+%s",
+            "the text contains an unpaired surrogate, U+%s",
             Integer.toHexString(point));
         out.write(point & 0xFF);
       } else {

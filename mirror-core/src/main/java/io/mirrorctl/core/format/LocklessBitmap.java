@@ -3,27 +3,28 @@ package io.mirrorctl.core.format;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * Linux's lockless bitmap, version 6: a byte with the state of each chunk instead of a bit. Nothing
- * of it is taken over, as members may differ in chunks of any state: what was never written was
- * never made equal. Its header records the size of chunks in sectors.
+ * Recognizes Linux's lockless bitmap (version 6), which has a state byte for each chunk instead of
+ * a bit. None of its contents is imported, because members may differ in chunks of any state;
+ * chunks that were never written were never synchronized. Its header records the chunk size in
+ * sectors.
  */
 public final class LocklessBitmap {
   static final int VERSION = 6;
 
-  /** From the start of the header. */
+  /** The offset of the state bytes from the start of the header. */
   private static final long AT_STATES = 1024;
 
   private LocklessBitmap() {}
 
-  /** Whether this was found where a member has its bitmap. */
+  /** Returns whether a lockless bitmap was found at the location of a member's bitmap. */
   public static boolean isIn(BitmapHeaderRead read) {
     return read instanceof BitmapHeaderRead.Unsupported(BitmapHeader header, String _)
         && header.version() == VERSION;
   }
 
   /**
-   * Whether states lie over these sectors of the device. Linux reserves less for the bitmap than it
-   * takes, so this is where the bad-block log of larger arrays was.
+   * Returns whether the state bytes overlap the given device sectors. Linux reserves less space for
+   * the bitmap than it uses, so on larger arrays the bitmap overwrites the bad-block log.
    */
   static boolean isOver(SectorRange sectors, Superblock superblock, BitmapHeader header) {
     long chunkSectors = Math.max(1, header.chunksize() / SectorRange.SECTOR_BYTES);

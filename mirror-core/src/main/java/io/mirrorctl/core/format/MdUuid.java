@@ -9,15 +9,15 @@ import java.util.UUID;
 import java.util.regex.Pattern;
 
 /**
- * UUIDs as md writes them: 16 raw bytes on disk, four groups of eight hexadecimal digits for people
- * ({@code 447f425b:21f8c7b7:7413fd5d:9af5dfdb}).
+ * Converts UUIDs to and from the formats of md: 16 raw bytes on disk, and four groups of eight
+ * hexadecimal digits in text ({@code 447f425b:21f8c7b7:7413fd5d:9af5dfdb}).
  */
 public final class MdUuid {
   private static final Pattern SEPARATORS = Pattern.compile("[-:. ]");
 
   private MdUuid() {}
 
-  /** The UUID in mdadm's notation. */
+  /** Formats a UUID in mdadm's notation. */
   public static String format(UUID uuid) {
     String digits =
         HexFormat.of().toHexDigits(uuid.getMostSignificantBits())
@@ -31,16 +31,16 @@ public final class MdUuid {
   }
 
   /**
-   * Reads mdadm's notation, and that of everybody else: 32 hexadecimal digits, with colons, dashes,
-   * dots or spaces between them.
+   * Parses a UUID in mdadm's notation or the standard notation: 32 hexadecimal digits, optionally
+   * separated by colons, dashes, dots or spaces.
    *
-   * @throws IllegalArgumentException if the text is no UUID
+   * @throws IllegalArgumentException if the text is not a UUID
    */
   public static UUID parse(String text) {
     String digits = SEPARATORS.matcher(text).replaceAll("");
     checkArgument(
         digits.length() == 32 && digits.chars().allMatch(HexFormat::isHexDigit),
-        "\"%s\" is no UUID: 32 hexadecimal digits expected, as in %s",
+        "\"%s\" is not a UUID: 32 hexadecimal digits expected, as in %s",
         text,
         "447f425b:21f8c7b7:7413fd5d:9af5dfdb");
     return new UUID(
@@ -48,14 +48,14 @@ public final class MdUuid {
         HexFormat.fromHexDigitsToLong(digits, 16, 32));
   }
 
-  /** The 16 bytes as they stand on disk. */
+  /** Returns the 16 bytes of a UUID as they are stored on disk. */
   public static byte[] toBytes(UUID uuid) {
     ByteBuffer bytes = ByteBuffer.allocate(16);
     put(bytes, 0, uuid);
     return bytes.array();
   }
 
-  /** The UUID of 16 bytes from disk. */
+  /** Returns the UUID for 16 bytes that were read from disk. */
   public static UUID fromBytes(byte[] bytes) {
     checkArgument(bytes.length == 16, "a UUID has 16 bytes, not %s", bytes.length);
     return at(ByteBuffer.wrap(bytes), 0);

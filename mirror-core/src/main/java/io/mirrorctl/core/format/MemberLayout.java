@@ -7,18 +7,19 @@ import java.util.Optional;
 import java.util.stream.LongStream;
 
 /**
- * Where everything lies on a new member of version 1.2, by mdadm's own rules; only where mdadm
- * would find no room for many slots or small chunks is the data moved further back.
+ * The on-disk layout of a new member with version 1.2 metadata. It follows mdadm's rules, except
+ * that the data offset is increased where mdadm would lack room for many slots or small chunks.
  *
- * @param deviceSectors size of the device
- * @param dataOffset first data sector
- * @param dataSize sectors for data on this device
- * @param size sectors of it the array uses; even, since mdadm counts in KiB
+ * @param deviceSectors the size of the device
+ * @param dataOffset the first data sector
+ * @param dataSize the number of sectors available for data on this device
+ * @param size the number of data sectors that the array uses; even, because mdadm counts in KiB
  * @param bitmapKind clustered, internal or none
- * @param bitmapChunkBytes bytes one bit stands for; 0 without bitmap
- * @param slots number of bitmap slots; 0 without bitmap
- * @param bblogOffset sectors from superblock to bad-block log; 0 if there is none
- * @param bblogSize sectors of the bad-block log; 0 if there is none
+ * @param bitmapChunkBytes the number of bytes that one bit covers; 0 without a bitmap
+ * @param slots the number of bitmap slots; 0 without a bitmap
+ * @param bblogOffset the number of sectors from the superblock to the bad-block log; 0 if there is
+ *     no log
+ * @param bblogSize the size of the bad-block log in sectors; 0 if there is no log
  */
 public record MemberLayout(
     long deviceSectors,
@@ -31,7 +32,7 @@ public record MemberLayout(
     int bblogOffset,
     int bblogSize) {
 
-  /** Sectors from the superblock to the bitmap. */
+  /** The number of sectors from the superblock to the bitmap. */
   public static final int BITMAP_OFFSET = 8;
 
   /** The number of slots mdadm gives a clustered array. */
@@ -40,7 +41,7 @@ public record MemberLayout(
   /** The smallest chunk size for a new bitmap, as in mdadm. */
   public static final long MIN_CHUNK_BYTES = 4096;
 
-  /** The largest chunk size: its field has 32 bits. */
+  /** The largest chunk size that fits into its 32-bit field. */
   public static final long MAX_CHUNK_BYTES = 1L << 31;
 
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -50,28 +51,29 @@ public record MemberLayout(
   private static final long MIB_SECTORS = 2048;
   private static final long GIB_SECTORS = 1024 * MIB_SECTORS;
 
-  /** Whether a layout could be found. */
+  /** The result of planning a layout. */
   public sealed interface Outcome {
     record Fits(MemberLayout layout) implements Outcome {}
 
     /**
-     * There is none.
+     * No layout is possible.
      *
-     * @param reason what stands against it and what would help, for people
+     * @param reason a human-readable explanation of the problem and its remedy
      */
     record Refused(String reason) implements Outcome {}
   }
 
   /**
-   * Lays out a new member. For a new array, lay out its smallest member and put the others beside
-   * it by {@link #on}.
+   * Plans the layout of a new member. For a new array, plan its smallest member and derive the
+   * other members with {@link #on}.
    *
-   * @param deviceSectors size of the device
-   * @param sizeSectors sectors the array is to use of each member; 0 for as many as possible
-   * @param kind of bitmap
-   * @param nodes slots of a clustered bitmap, 2 to {@link BitmapHeaderCodec#MAX_NODES}; not looked
-   *     at otherwise
-   * @param chunkBytes bitmap chunk; 0 for mdadm's default
+   * @param deviceSectors the size of the device
+   * @param sizeSectors the number of sectors that the array uses on each member; 0 for as many as
+   *     possible
+   * @param kind the kind of bitmap
+   * @param nodes the number of slots of a clustered bitmap, from 2 to {@link
+   *     BitmapHeaderCodec#MAX_NODES}; ignored for other kinds
+   * @param chunkBytes the bitmap chunk size; 0 for mdadm's default
    */
   public static Outcome plan(
       long deviceSectors, long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
@@ -165,7 +167,10 @@ public record MemberLayout(
     return new BitmapArea(SUPER_OFFSET + BITMAP_OFFSET, geometry, slots).range().end();
   }
 
-  /** Directly after the bitmap, or the place of one; before 1 MiB of data there is always room. */
+  /**
+   * Returns the offset of the bad-block log, which directly follows the bitmap or the space
+   * reserved for a bitmap. There is always room, because the data starts at 1 MiB or later.
+   */
   private static long bblogOffset(long size, BitmapKind kind, long chunkBytes) {
     return switch (kind) {
       case CLUSTERED -> 0;
@@ -176,7 +181,7 @@ public record MemberLayout(
     };
   }
 
-  /** mdadm's choice of the first data sector for a device. */
+  /** Returns the first data sector that mdadm would choose for a device. */
   static long defaultDataOffset(long deviceSectors) {
     long headroom = 128 * MIB_SECTORS;
     while (headroom << 10 > deviceSectors) {
@@ -185,7 +190,7 @@ public record MemberLayout(
     return Math.ceilDiv(24 + bitmapSpace(deviceSectors) + headroom, MIB_SECTORS) * MIB_SECTORS;
   }
 
-  /** The sectors at which a member without bitmap may have its bad-block log. */
+  /** Returns the sectors at which a member without a bitmap may have its bad-block log. */
   public static long[] logsWithoutBitmap() {
     return LongStream.of(8, 128, 256).map(space -> SUPER_OFFSET + BITMAP_OFFSET + space).toArray();
   }
@@ -200,7 +205,7 @@ public record MemberLayout(
     return sectors - 8 > 8 * GIB_SECTORS ? 128 : 8;
   }
 
-  /** mdadm's choice of the bitmap chunk for an array of this size. */
+  /** Returns the bitmap chunk size that mdadm would choose for an array of the given size. */
   public static long defaultChunkBytes(long sizeSectors) {
     long room = Math.max(BITMAP_OFFSET, bitmapSpace(sizeSectors)) * SectorRange.SECTOR_BYTES;
     long maxBits = (room - BitmapGeometry.HEADER_BYTES) * 8;
@@ -214,9 +219,9 @@ public record MemberLayout(
   }
 
   /**
-   * The same layout on another device of the array: equal in all but the device's own size.
+   * Returns the same layout for another device of the array, differing only in the device's size.
    *
-   * @param otherDeviceSectors size of that device
+   * @param otherDeviceSectors the size of that device
    */
   public Outcome on(long otherDeviceSectors) {
     long otherDataSize = otherDeviceSectors - dataOffset;
@@ -235,7 +240,7 @@ public record MemberLayout(
                 bblogSize));
   }
 
-  /** The same with a bad-block log, which a clustered array has only if it is asked for. */
+  /** Returns this layout with a bad-block log, which a clustered array has only on request. */
   public Outcome withBadBlockLog() {
     if (bblogSize > 0) {
       return new Outcome.Fits(this);
@@ -243,7 +248,7 @@ public record MemberLayout(
     long offset = BadBlockPlaces.first(dataOffset, slots);
     if (SUPER_OFFSET + offset < bitmapArea().orElseThrow().range().end()) {
       return new Outcome.Refused(
-          "no room for a bad-block log between bitmap and data; take a larger bitmap chunk");
+          "no room for a bad-block log between bitmap and data; use a larger bitmap chunk");
     }
     return new Outcome.Fits(
         new MemberLayout(
@@ -258,7 +263,7 @@ public record MemberLayout(
             BadBlockPlaces.SECTORS));
   }
 
-  /** Where the slots lie; empty without bitmap. */
+  /** Returns the location of the bitmap slots, or empty if there is no bitmap. */
   public Optional<BitmapArea> bitmapArea() {
     return bitmapKind == BitmapKind.NONE
         ? Optional.empty()
@@ -267,7 +272,7 @@ public record MemberLayout(
                 SUPER_OFFSET + BITMAP_OFFSET, new BitmapGeometry(size, bitmapChunkBytes), slots));
   }
 
-  /** Where nodes write that they have the array in use; only on clustered arrays. */
+  /** Returns the location of the ownership record, which only clustered arrays have. */
   public Optional<ClaimArea> claimArea() {
     return bitmapKind == BitmapKind.CLUSTERED
         ? Optional.of(new ClaimArea(dataOffset - ClaimArea.sectors(slots), slots))

@@ -10,15 +10,15 @@ import java.nio.ByteBuffer;
 import java.util.Optional;
 
 /**
- * All metadata of one member as it was read at one time, but for the bits of its bitmap.
+ * A snapshot of all metadata of one member, except for the bits of its bitmap.
  *
- * @param deviceName name of the device this was read from
- * @param deviceSectors size of that device
- * @param superblock what was found at sector 8, or instead of it
- * @param bitmapKind what kind of bitmap superblock and bitmap header speak of
- * @param bitmapHeaders what was found at each slot, by number. If slot 0 cannot be believed the
- *     places of the others are unknown, and slot 0 is the only entry; empty without bitmap
- * @param bitmapArea where the slots are; empty without bitmap and if slot 0 cannot be believed
+ * @param deviceName the name of the device from which the metadata was read
+ * @param deviceSectors the size of that device
+ * @param superblock the result of searching for the superblock, which is normally at sector 8
+ * @param bitmapKind the kind of bitmap that the superblock and bitmap header describe
+ * @param bitmapHeaders the header of each slot, by number. If slot 0 is invalid, the locations of
+ *     the other slots are unknown and slot 0 is the only entry. Empty if there is no bitmap
+ * @param bitmapArea the location of the slots; empty if there is no bitmap or slot 0 is invalid
  * @param badBlockLog the sectors that cannot be read
  */
 public record MemberMetadata(
@@ -32,9 +32,10 @@ public record MemberMetadata(
   private static final int READ_BYTES = 1 << 20;
 
   /**
-   * Reads the metadata of a device, whatever it holds.
+   * Reads the metadata of a device, whatever the device contains.
    *
-   * @throws IOException if the device cannot be read; strange contents are values
+   * @throws IOException if the device cannot be read; unexpected contents are reported in the
+   *     result instead
    */
   public static MemberMetadata read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -58,7 +59,7 @@ public record MemberMetadata(
   }
 
   /**
-   * Reads the superblock alone.
+   * Reads only the superblock.
    *
    * @throws IOException if the device cannot be read
    */
@@ -84,7 +85,8 @@ public record MemberMetadata(
   }
 
   /**
-   * Where the superblock has its log, if that is a place after the superblock and before the data.
+   * Returns the location that the superblock gives for its log, provided that it is between the
+   * superblock and the data.
    */
   private static Optional<SectorRange> badBlockPlace(Superblock s, long deviceSectors) {
     long start = s.superOffset() + s.bblogOffset();
@@ -98,8 +100,9 @@ public record MemberMetadata(
   }
 
   /**
-   * Where a bad-block log may be written: empty on clustered arrays that were not made for it, and
-   * if the superblock's idea of it is not between superblock and data, or inside the bitmap.
+   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered
+   * array that was not created with a log, and if the location in the superblock is not between the
+   * superblock and the data, or overlaps the bitmap.
    */
   public Optional<SectorRange> badBlockArea() {
     if (!(superblock instanceof SuperblockRead.Valid(Superblock s))
@@ -113,8 +116,8 @@ public record MemberMetadata(
   }
 
   /**
-   * Where nodes write that they have the array in use; empty unless it is clustered, and where
-   * there is no room.
+   * Returns the location of the ownership record, or empty if the array is not clustered or there
+   * is no room.
    */
   public Optional<ClaimArea> claimArea() {
     return superblock instanceof SuperblockRead.Valid(Superblock s)
@@ -126,7 +129,7 @@ public record MemberMetadata(
   /**
    * Reads the bits of a slot.
    *
-   * @param device the device this metadata came from
+   * @param device the device from which this metadata was read
    * @throws IllegalArgumentException if there is no such slot or its header is not valid
    */
   public SlotImage readSlot(BlockDevice device, int slot) throws IOException {
@@ -155,9 +158,9 @@ public record MemberMetadata(
   }
 
   /**
-   * Reads the trace of a slot, which is none if its header is not valid.
+   * Reads the trace of a slot. A slot whose header is not valid has no trace.
    *
-   * @param device the device this metadata came from
+   * @param device the device from which this metadata was read
    */
   public Trace readTrace(BlockDevice device, int slot) throws IOException {
     if (slot >= bitmapHeaders.size()

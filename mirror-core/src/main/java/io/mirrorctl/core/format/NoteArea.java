@@ -15,14 +15,15 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Where a member has room for a note of the array's user: docs/reference/formats.md. Two places lie
- * in the gap before the data, before the room of all claims. They are written in turn, so a write
- * that a power cut ends leaves the note before it.
+ * The area on a member that stores a note, which is a text supplied by the array's user; see
+ * docs/reference/formats.md. The area has two locations in the gap before the data, ahead of the
+ * space reserved for all claim blocks. They are written alternately, so a write that is interrupted
+ * by a power failure leaves the previous note intact.
  *
- * @param startSector device sector of the first place
+ * @param startSector the device sector of the first location
  */
 public record NoteArea(long startSector) {
-  /** Bytes that a text can have. */
+  /** The maximum size of a note's text in bytes. */
   public static final int MOST_BYTES = NoteArea.PLACE_BYTES - NoteArea.HEADER_BYTES;
 
   private static final int PLACE_BYTES = 128 << 10;
@@ -31,7 +32,10 @@ public record NoteArea(long startSector) {
   private static final long SECTORS = (long) PLACES * PLACE_BYTES / SectorRange.SECTOR_BYTES;
   private static final int BLOCK_BYTES = 4096;
 
-  /** The place depends on the data alone: it stays when the number of slots changes. */
+  /**
+   * The number of claim blocks for which space is left. The area's location therefore depends only
+   * on the data offset, and does not move when the number of slots changes.
+   */
   private static final int MOST_CLAIMS = 64;
 
   private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
@@ -41,14 +45,14 @@ public record NoteArea(long startSector) {
   private static final int AT_SEAL = 56;
 
   public NoteArea {
-    checkArgument(startSector > 0, "a note at sector %s", startSector);
+    checkArgument(startSector > 0, "invalid note area at sector %s", startSector);
   }
 
   /**
    * A note.
    *
-   * @param number of two notes the one with the higher number counts
-   * @param text empty if the note was taken back
+   * @param number the sequence number; of two notes, the note with the higher number is current
+   * @param text the text; empty if the note was withdrawn
    * @param attributes bits that the author of the text defines; earlier releases ignore them and
    *     write 0
    * @param seal the array's event count when it was stopped with this note up to date, or 0
@@ -66,9 +70,9 @@ public record NoteArea(long startSector) {
   }
 
   /**
-   * The places on a member; empty if there is no room, or something else lies there.
+   * Returns the area on a member, or empty if there is no room or other metadata is stored there.
    *
-   * @param used by bitmap and claims
+   * @param used the ranges that the bitmap and the claim blocks occupy
    */
   public static Optional<NoteArea> of(Superblock member, List<SectorRange> used) {
     long blocks = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
@@ -85,12 +89,15 @@ public record NoteArea(long startSector) {
     return isFree ? Optional.of(area) : Optional.empty();
   }
 
-  /** Device sectors of both places. */
+  /** Returns the device sectors of both locations. */
   public SectorRange range() {
     return SectorRange.ofLength(startSector, SECTORS);
   }
 
-  /** The note of this array that counts; empty if there is none. Bad sectors spoil one place. */
+  /**
+   * Reads the array's current note, or returns empty if there is none. A bad sector invalidates
+   * only the location that contains it.
+   */
   public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
     var reader = AlignedReader.pastBadSectors(device);
     Optional<Note> newest = Optional.empty();
@@ -107,10 +114,10 @@ public record NoteArea(long startSector) {
     return range().startBytes() + Math.floorMod(number, (long) PLACES) * PLACE_BYTES;
   }
 
-  /** Writes a note to its place, durably. */
+  /** Writes a note durably to the location that its number selects. */
   public void write(BlockDevice device, UUID array, Note note) throws IOException {
     byte[] text = note.text().getBytes(UTF_8);
-    checkArgument(text.length <= MOST_BYTES, "a note of %s bytes", text.length);
+    checkArgument(text.length <= MOST_BYTES, "a note of %s bytes is too long", text.length);
     int length = Math.ceilDiv(HEADER_BYTES + text.length, BLOCK_BYTES) * BLOCK_BYTES;
     ByteBuffer bytes = AlignedBuffers.shared().acquire(length);
     try {
@@ -127,7 +134,7 @@ public record NoteArea(long startSector) {
     }
   }
 
-  /** What is no whole note of this array and version is none. */
+  /** Decodes a note. Returns empty unless the data is an intact note of this array and version. */
   private static Optional<Note> decode(ByteBuffer place, UUID array) {
     if (place.remaining() < PLACE_BYTES) {
       return Optional.empty();

@@ -10,9 +10,9 @@ import java.util.OptionalLong;
 import java.util.TreeSet;
 
 /**
- * Looks whether there is anything on a disk, whatever it is: in all of its first and last MiB, and
- * in samples of what lies between and is no hole. Zeroes are nothing, and so are ones, which erased
- * flash memory returns.
+ * A scanner that checks whether a disk contains any data, of whatever kind. It reads the whole
+ * first and last MiB, and samples the allocated ranges in between. Zeroes count as blank, and so do
+ * ones, which erased flash memory returns.
  */
 public final class PlainLook {
   private static final long END_BYTES = 1 << 20;
@@ -29,13 +29,13 @@ public final class PlainLook {
     this.reader = reader;
   }
 
-  /** Bytes that may hold something. */
+  /** A byte range that may contain data. */
   private record Stretch(long start, long length) {}
 
   /**
-   * Where something is, in bytes; empty if nothing was seen.
+   * Returns the byte offset of some data, or empty if none was found.
    *
-   * @param from what lies before is not looked at
+   * @param from the offset before which data is ignored
    */
   public OptionalLong find(long from) throws IOException {
     long size = device.sizeBytes();
@@ -70,7 +70,10 @@ public final class PlainLook {
     return !isFilledWith((byte) 0, bytes) && !isFilledWith((byte) 0xFF, bytes);
   }
 
-  /** What the device does not know to be zeroes. Of a file in thousands of parts the end is one. */
+  /**
+   * Returns the ranges that the device does not report as zero. In a file with thousands of
+   * extents, the remainder is treated as a single range.
+   */
   private List<Stretch> stretches(long from, long to) throws IOException {
     var stretches = new ArrayList<Stretch>();
     long at = from;
@@ -88,13 +91,16 @@ public final class PlainLook {
     return stretches;
   }
 
-  /** The beginnings of stretches, and places at equal distances in all of them. */
+  /**
+   * Returns the offsets to sample: the starts of ranges, and evenly spaced offsets across all
+   * ranges.
+   */
   private static Iterable<Long> samples(List<Stretch> stretches) {
     var places = new TreeSet<Long>();
     long total = stretches.stream().mapToLong(Stretch::length).sum();
     long distance = Math.ceilDiv(total, (long) SAMPLES);
     int every = Math.ceilDiv(stretches.size(), SAMPLES);
-    long next = 0; // counted from the beginning of its stretch
+    long next = 0; // Relative to the start of the current range.
     for (int i = 0; i < stretches.size(); i++) {
       Stretch stretch = stretches.get(i);
       if (i % every == 0) {

@@ -3,20 +3,23 @@ package io.mirrorctl.core.format;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * Where an array keeps atomic writes until they are in place: docs/reference/formats.md. It is the
- * end of the array's data; clients have what lies before it. Existing members have no room for it
- * before the data.
+ * The layout of the redo area, the journal in which an array keeps atomic writes until they are
+ * written in place; see docs/reference/formats.md. The area is at the end of the array's data, and
+ * clients see only what precedes it. Existing members have no room for it before the data.
  *
- * @param start its first byte in the array, and so the size that clients see
- * @param places one for each node that can have the array in use at a time: a shared one would need
- *     a lock, which a dead node keeps until its lease is over
- * @param mostBytes of one write
+ * @param start the area's first byte in the array, which is also the size that clients see
+ * @param places the number of journal slots, one for each node that can use the array concurrently;
+ *     a shared slot would need a lock, which a dead node keeps until its lease expires
+ * @param mostBytes the maximum size of one write
  */
 public record RedoArea(long start, int places, int mostBytes) {
-  /** Of the label, and in front of the data of each write. All that lies here is aligned to it. */
+  /**
+   * The size of the label, and of the header before each write's data. Everything in the area is
+   * aligned to it.
+   */
   public static final int BLOCK_BYTES = 4096;
 
-  /** No place is larger. */
+  /** The upper limit for the size of a write. */
   static final int LARGEST = 32 << 20;
 
   public RedoArea {
@@ -27,18 +30,21 @@ public record RedoArea(long start, int places, int mostBytes) {
             && mostBytes > 0
             && mostBytes <= LARGEST
             && mostBytes % BLOCK_BYTES == 0,
-        "no redo area: %s places of %s bytes at %s",
+        "invalid redo area: %s places of %s bytes at %s",
         places,
         mostBytes,
         start);
   }
 
-  /** The one at the end of an array; with a start below 1 if that is too small. */
+  /**
+   * Returns the start of a redo area at the end of an array. The result is less than 1 if the array
+   * is too small.
+   */
   public static long startIn(long arrayBytes, int places, int mostBytes) {
     return labelAt(arrayBytes) - places * placeBytes(mostBytes);
   }
 
-  /** Where the label of an array of this size is, if it has one. */
+  /** Returns the offset at which an array of the given size has its label, if it has one. */
   public static long labelAt(long arrayBytes) {
     return (arrayBytes & -BLOCK_BYTES) - BLOCK_BYTES;
   }
@@ -47,19 +53,22 @@ public record RedoArea(long start, int places, int mostBytes) {
     return (long) BLOCK_BYTES + mostBytes;
   }
 
-  /** Where the label is. */
+  /** Returns the offset of the label. */
   public long label() {
     return start + places * placeBytes(mostBytes);
   }
 
-  /** Where it ends. */
+  /** Returns the offset of the area's end. */
   public long end() {
     return label() + BLOCK_BYTES;
   }
 
-  /** Where a place begins: with the {@link RedoEntry}, whose data follows {@link #BLOCK_BYTES}. */
+  /**
+   * Returns the offset of a journal slot. The slot begins with a {@link RedoEntry}, whose data
+   * starts {@link #BLOCK_BYTES} later.
+   */
   public long place(int number) {
-    checkArgument(number >= 0 && number < places, "no place %s", number);
+    checkArgument(number >= 0 && number < places, "the redo area has no place %s", number);
     return start + number * placeBytes(mostBytes);
   }
 }

@@ -7,8 +7,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The label and the entries of a {@link RedoArea} as bytes: docs/reference/formats.md. All content
- * lies in the first 512 bytes, which every disk writes whole or not at all.
+ * The encoder and decoder of the label and the entries of a {@link RedoArea}; see
+ * docs/reference/formats.md. All content is in the first 512 bytes of a block, which every disk
+ * writes atomically.
  */
 public final class RedoCodec {
   /** The size of the content; the rest of the block is zero. */
@@ -30,7 +31,9 @@ public final class RedoCodec {
 
   private RedoCodec() {}
 
-  /** Fills the buffer from its position on with a block that says where the area is. */
+  /**
+   * Encodes the label, which records the area's location, into the buffer starting at its position.
+   */
   public static void encodeInto(ByteBuffer into, RedoArea area, UUID array) {
     ByteBuffer b = LABEL.begin(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_START, area.start());
@@ -40,7 +43,7 @@ public final class RedoCodec {
   }
 
   /**
-   * The area of an array; empty if it has none.
+   * Decodes the redo area of an array from its label. Returns empty if the array has no redo area.
    *
    * @param label the block at {@link RedoArea#labelAt}
    */
@@ -62,7 +65,10 @@ public final class RedoCodec {
     return possible ? Optional.of(new RedoArea(start, places, most)) : Optional.empty();
   }
 
-  /** Fills the buffer from its position on with a block that stands in front of the data. */
+  /**
+   * Encodes the header block that precedes a write's data into the buffer, starting at its
+   * position.
+   */
   public static void encodeInto(ByteBuffer into, RedoEntry entry, int place, UUID array) {
     ByteBuffer b = ENTRY.begin(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_OFFSET, entry.offset());
@@ -74,9 +80,10 @@ public final class RedoCodec {
   }
 
   /**
-   * The write that a place of an area records; empty if it records none.
+   * Decodes the write that is recorded in a journal slot. Returns empty if the slot records no
+   * write.
    *
-   * @param block at {@link RedoArea#place}
+   * @param block the block at {@link RedoArea#place}
    */
   public static Optional<RedoEntry> entry(ByteBuffer block, int place, RedoArea area, UUID array) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);

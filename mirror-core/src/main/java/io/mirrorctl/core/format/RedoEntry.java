@@ -5,15 +5,17 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.hash.HashCode;
 
 /**
- * An atomic write that may not be in place yet.
+ * A journaled atomic write that may not have been written in place yet.
  *
- * @param offset where it belongs in the array, in bytes
- * @param length of the data, which follows the entry
- * @param writtenMillis since 1970, by the clock of the node that wrote it; for people
- * @param hash SHA-256 of the data
+ * @param offset the write's byte offset in the array
+ * @param length the length of the data, which follows the entry
+ * @param writtenMillis the time of the write in milliseconds since 1970, according to the writing
+ *     node's clock; informational
+ * @param hash the SHA-256 of the data
  */
 public record RedoEntry(long offset, int length, long writtenMillis, HashCode hash) {
   public RedoEntry {
-    checkArgument(offset >= 0 && length > 0, "%s bytes at %s", length, offset);
+    checkArgument(
+        offset >= 0 && length > 0, "invalid redo entry of %s bytes at %s", length, offset);
   }
 }

@@ -6,26 +6,29 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * The name of an array as its superblocks record it, {@code HOST:NAME} or {@code CLUSTER:NAME}, and
- * what names an array and a cluster can have.
+ * Builds the name of an array as its superblocks record it, {@code HOST:NAME} or {@code
+ * CLUSTER:NAME}, and validates the names of arrays and clusters.
  */
 public final class SetName {
-  /** The field in the superblock has 32 bytes, the last is NUL as with mdadm. */
+  /**
+   * The maximum length of a name. The superblock's field has 32 bytes, the last of which is NUL, as
+   * with mdadm.
+   */
   private static final int MOST_BYTES = 31;
 
   private static final int MOST_CLUSTER_BYTES = 63;
 
-  /** What a node takes, too. */
+  /** The pattern of a valid name, which a node accepts too. */
   private static final Pattern ALLOWED = Pattern.compile("[A-Za-z0-9][A-Za-z0-9_.-]*");
 
   private SetName() {}
 
-  /** Why this is no name for an array; empty if it is one. */
+  /** Returns the reason why the text is not a valid array name, or empty if it is valid. */
   public static Optional<String> objection(String name) {
     return objection(name, MOST_BYTES);
   }
 
-  /** Why this is no name for a cluster; empty if it is one. */
+  /** Returns the reason why the text is not a valid cluster name, or empty if it is valid. */
   public static Optional<String> objectionToCluster(String name) {
     return objection(name, MOST_CLUSTER_BYTES);
   }
@@ -41,12 +44,18 @@ public final class SetName {
         : Optional.empty();
   }
 
-  /** The name of an array that is for one host, as far as that fits: see {@link HostName}. */
+  /**
+   * Returns the name of an array that belongs to one host, with as much of the host name as fits;
+   * see {@link HostName}.
+   */
   public static String onHost(String host, String name) {
     return inSuperblock(HostName.within(MOST_BYTES - 1 - name.length(), host), name);
   }
 
-  /** The name with its prefix, as mdadm puts it into superblocks: without if it does not fit. */
+  /**
+   * Returns the name with its prefix, as mdadm writes it into superblocks. The prefix is omitted if
+   * it does not fit.
+   */
   public static String inSuperblock(String prefix, String name) {
     String full = prefix + ":" + name;
     boolean fits = !prefix.isEmpty() && full.getBytes(StandardCharsets.UTF_8).length <= MOST_BYTES;

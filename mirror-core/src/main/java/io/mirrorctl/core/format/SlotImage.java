@@ -8,8 +8,8 @@ import java.util.Arrays;
 import java.util.Objects;
 
 /**
- * The bits of one slot as they were read from one member. Bits past the last chunk have no meaning
- * on disk and are zero here.
+ * The bits of one slot as read from one member. Bits past the last chunk have no meaning on disk,
+ * and are zero here.
  *
  * <p>Threading: immutable.
  */
@@ -19,12 +19,17 @@ public final class SlotImage {
   private final byte[] bits;
 
   /**
-   * @param bits {@code geometry.bitmapBytes()} bytes, given away by the caller
+   * Creates an image.
+   *
+   * @param bits {@code geometry.bitmapBytes()} bytes, of which this object takes ownership
    */
   SlotImage(BitmapHeader header, byte[] bits) {
     this.header = header;
     this.geometry = header.geometry();
-    checkArgument(bits.length == geometry.bitmapBytes(), "%s bytes of bits", bits.length);
+    checkArgument(
+        bits.length == geometry.bitmapBytes(),
+        "%s bytes of bits do not match the geometry",
+        bits.length);
     this.bits = bits;
     int used = (int) (geometry.chunks() & 7);
     if (used != 0) {
@@ -32,23 +37,23 @@ public final class SlotImage {
     }
   }
 
-  /** The header of the slot. */
+  /** Returns the slot's header. */
   public BitmapHeader header() {
     return header;
   }
 
-  /** How the bits map to sectors. */
+  /** Returns the mapping from bits to sectors. */
   public BitmapGeometry geometry() {
     return geometry;
   }
 
-  /** Whether the chunk's bit is set. */
+  /** Returns whether the chunk's bit is set. */
   public boolean isDirty(long chunk) {
     checkArgument(chunk >= 0 && chunk < geometry.chunks(), "chunk %s", chunk);
     return (bits[(int) (chunk >>> 3)] & (1 << (chunk & 7))) != 0;
   }
 
-  /** Number of bits set. */
+  /** Returns the number of bits that are set. */
   public long dirtyChunks() {
     long count = 0;
     for (byte b : bits) {
@@ -57,7 +62,7 @@ public final class SlotImage {
     return count;
   }
 
-  /** Runs of dirty chunks, ascending, apart from each other. */
+  /** Returns the non-adjacent ranges of dirty chunks, in ascending order. */
   public ImmutableList<ChunkRange> dirtyRanges() {
     var ranges = ImmutableList.<ChunkRange>builder();
     long chunks = geometry.chunks();
@@ -85,7 +90,7 @@ public final class SlotImage {
     return chunks;
   }
 
-  /** The bytes after the header, chunk i at byte i / 8, bit i % 8; read-only. */
+  /** Returns a read-only view of the bytes after the header. Chunk i is bit i % 8 of byte i / 8. */
   public ByteBuffer bits() {
     return ByteBuffer.wrap(bits).asReadOnlyBuffer();
   }
@@ -108,10 +113,10 @@ public final class SlotImage {
   }
 
   /**
-   * A run of chunks.
+   * A range of chunks.
    *
-   * @param first the first one
-   * @param last the last one, inclusive
+   * @param first the first chunk
+   * @param last the last chunk, inclusive
    */
   public record ChunkRange(long first, long last) {}
 }

@@ -13,51 +13,53 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * The superblock of one member, metadata version 1.2: what every member says about the array, and
- * what it says about itself.
+ * The superblock of one member, in metadata version 1.2. It describes both the array and the member
+ * itself.
  *
- * <p>Names are those of md_p.h in camel case, units are sectors of 512 bytes. Numbers that are
- * unsigned on disk are kept bit for bit in an int or long of the same width, so that whatever was
- * read is written back unchanged; only what {@link SuperblockCodec#decode} calls valid is known to
- * be in range.
+ * <p>The names are those of md_p.h in camel case, and the unit is the 512-byte sector. Numbers that
+ * are unsigned on disk are kept bit for bit in an int or long of the same width, so that whatever
+ * was read is written back unchanged. Values are known to be in range only if {@link
+ * SuperblockCodec#decode} reports the superblock as valid.
  *
- * @param featureMap bits of {@link Feature}
- * @param setUuid the array
- * @param setName name of the array, often {@code homehost:name}; at most 32 bytes of UTF-8
- * @param ctime creation time, raw: 40 bits of seconds since 1970, above them 24 bits of
- *     microseconds
- * @param level RAID level; 1 for a mirror
+ * @param featureMap the bits of {@link Feature}
+ * @param setUuid the array's UUID
+ * @param setName the array's name, often {@code homehost:name}; at most 32 bytes of UTF-8
+ * @param ctime the raw creation time: 40 bits of seconds since 1970, with 24 bits of microseconds
+ *     above them
+ * @param level the RAID level; 1 for a mirror
  * @param layout 0 for RAID1
- * @param size sectors used on each member; the array's size for RAID1
- * @param chunksize RAID chunk in sectors; 0 for RAID1
- * @param raidDisks number of roles
- * @param bitmapOffset sectors from the superblock to the bitmap, signed; only with {@link
- *     Feature#BITMAP_OFFSET}
- * @param newLevel reshape only
- * @param reshapePosition reshape only, array sectors
- * @param deltaDisks reshape only
+ * @param size the number of sectors used on each member, which for RAID1 is the array's size
+ * @param chunksize the RAID chunk size in sectors; 0 for RAID1
+ * @param raidDisks the number of roles
+ * @param bitmapOffset the signed distance in sectors from the superblock to the bitmap; valid only
+ *     with {@link Feature#BITMAP_OFFSET}
+ * @param newLevel used only during a reshape
+ * @param reshapePosition used only during a reshape; in array sectors
+ * @param deltaDisks used only during a reshape
  * @param newLayout the new layout during a reshape; otherwise it may hold a {@link
  *     SuperblockExtension}
- * @param newChunk reshape only, sectors
- * @param newOffset reshape only, sectors, signed
- * @param dataOffset first data sector of this device
- * @param dataSize sectors for data on this device
- * @param superOffset sector of the superblock; 8 in version 1.2
- * @param recoveryOffset with {@link Feature#RECOVERY_OFFSET}: data sectors below it are rebuilt;
- *     without it, in a clustered array, which members {@linkplain #isLeaving are leaving}
- * @param devNumber index of this device in {@code devRoles}, for good; not its role
- * @param cntCorrectedRead read errors corrected so far
- * @param deviceUuid this device
+ * @param newChunk used only during a reshape; in sectors
+ * @param newOffset used only during a reshape; in sectors, signed
+ * @param dataOffset the first data sector of this device
+ * @param dataSize the number of sectors available for data on this device
+ * @param superOffset the sector of the superblock; 8 in version 1.2
+ * @param recoveryOffset with {@link Feature#RECOVERY_OFFSET}, the data sector below which this
+ *     device has been rebuilt; without it, in a clustered array, the set of members that
+ *     {@linkplain #isLeaving are leaving}
+ * @param devNumber this device's permanent index in {@code devRoles}, which is not its role
+ * @param cntCorrectedRead the number of read errors corrected so far
+ * @param deviceUuid this device's UUID
  * @param devflags {@link #WRITE_MOSTLY} and {@link #FAILFAST}; one byte on disk
- * @param bblogShift unit of the bad-block log: sectors shifted left by it; one byte on disk
- * @param bblogSize sectors kept for the bad-block log; two bytes on disk
- * @param bblogOffset sectors from the superblock to the bad-block log, signed
- * @param utime time of the last update, as {@code ctime}
- * @param events counts the updates of the array
- * @param resyncOffset sectors below it are in sync; {@link #MAX_SECTOR} if all are
- * @param logicalBlockSize bytes of the least request to the array's own device, of whatever disks
- *     it is; 0 if not recorded, as before Linux 6.19, which then refuses any other value
- * @param devRoles role of each device by its number, u16 each; its length is max_dev
+ * @param bblogShift the base-2 logarithm of the bad-block log's unit in sectors; one byte on disk
+ * @param bblogSize the number of sectors reserved for the bad-block log; two bytes on disk
+ * @param bblogOffset the signed distance in sectors from the superblock to the bad-block log
+ * @param utime the time of the last update, in the format of {@code ctime}
+ * @param events the event count, which counts the updates of the array
+ * @param resyncOffset the sector below which the members are in sync; {@link #MAX_SECTOR} if they
+ *     are completely in sync
+ * @param logicalBlockSize the minimum request size of the array's device in bytes, regardless of
+ *     its disks; 0 if not recorded, as before Linux 6.19, when any other value was rejected
+ * @param devRoles the role of each device by its number, as a u16 each; the length is max_dev
  */
 public record Superblock(
     int featureMap,
@@ -93,28 +95,30 @@ public record Superblock(
     int logicalBlockSize,
     ImmutableIntArray devRoles) {
 
-  /** Value of {@code resyncOffset} and {@code recoveryOffset} that means the whole array. */
+  /** The value of {@code resyncOffset} and {@code recoveryOffset} that denotes the whole array. */
   public static final long MAX_SECTOR = -1L;
 
-  /** Role of a spare, and of an entry that is not in use. */
+  /** The role of a spare, and of an unused entry. */
   public static final int ROLE_SPARE = 0xFFFF;
 
-  /** Role of a device that has failed. */
+  /** The role of a device that has failed. */
   public static final int ROLE_FAULTY = 0xFFFE;
 
-  /** Role of a write journal. */
+  /** The role of a write journal. */
   public static final int ROLE_JOURNAL = 0xFFFD;
 
-  /** The largest number of devices, dead ones included, that one superblock can list. */
+  /** The maximum number of devices that one superblock can list, including failed devices. */
   public static final int MAX_DEV = 1920;
 
-  /** Flag of {@code devflags}: read from this device only when no other can be read. */
+  /** A flag in {@code devflags}: this device is read only if no other device can be read. */
   public static final int WRITE_MOSTLY = 1;
 
-  /** Flag of {@code devflags}, for Linux: fail this device at once instead of trying again. */
+  /**
+   * A flag in {@code devflags} that makes Linux fail this device immediately instead of retrying.
+   */
   public static final int FAILFAST = 2;
 
-  /** Sector of the superblock in version 1.2. */
+  /** The sector of the superblock in version 1.2. */
   public static final long SUPER_OFFSET = 8;
 
   private static final int MAX_LOGICAL_BLOCK = 4096;
@@ -122,13 +126,13 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * Above the microseconds of a time, which end with bit 59. Linux sets these bits to 0 when it
-   * writes. Nothing else shows that: it refuses a disk with anything in its padding, and events can
-   * go up and down again.
+   * A flag that is stored above the microseconds of a time, which end at bit 59. Linux clears these
+   * bits when it writes the superblock. Nothing else reveals such a write, because Linux rejects a
+   * disk with nonzero padding, and the event count can rise and fall again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
-  /** As {@link #KEEPS_REDO}. */
+  /** A flag that is stored like {@link #KEEPS_REDO}. */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
   private static final UUID NO_UUID = new UUID(0, 0);
@@ -139,7 +143,7 @@ public record Superblock(
           0, 0, 0, 0, 0, NO_ROLES);
 
   /**
-   * Refuses what has no place on disk.
+   * Rejects values that cannot be stored on disk.
    *
    * @throws IllegalArgumentException if a value is wider than its field
    */
@@ -158,7 +162,10 @@ public record Superblock(
     }
   }
 
-  /** Whether arrays can have logical blocks of so many bytes; 0 stands for what the disks have. */
+  /**
+   * Returns whether the given size is a valid logical block size for an array. The value 0 means
+   * the block size of the disks.
+   */
   public static boolean isLogicalBlockSize(int bytes) {
     return bytes == 0
         || (Integer.bitCount(bytes) == 1
@@ -171,9 +178,9 @@ public record Superblock(
   }
 
   /**
-   * The superblock that counts among those on an array's disks; empty if no disk has a role. With
-   * equal events it is not that of a disk that is being filled, which cannot record which members
-   * {@linkplain #isLeaving are leaving}.
+   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a
+   * role. If event counts are equal, a disk that is being rebuilt is not preferred, because it
+   * cannot record which members {@linkplain #isLeaving are leaving}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
     return onDisks
@@ -184,50 +191,64 @@ public record Superblock(
                 .thenComparing(Superblock::isSettled));
   }
 
-  /** The array's own name, without the host or cluster that the set name may begin with. */
+  /** Returns the array's own name, without the host or cluster prefix of the set name. */
   public String arrayName() {
     return setName.substring(setName.indexOf(':') + 1);
   }
 
-  /** The numbers of the disks that have this role; two while one replaces the other. */
+  /**
+   * Returns the numbers of the disks that have the given role. There are two while one disk
+   * replaces the other.
+   */
   public IntStream holders(int role) {
     return IntStream.range(0, devRoles.length()).filter(number -> devRoles.get(number) == role);
   }
 
-  /** Whether the feature's bit is set. */
+  /** Returns whether the feature's bit is set. */
   public boolean has(Feature feature) {
     return feature.isIn(featureMap);
   }
 
-  /** The role of this device: its own entry in {@code devRoles}, a spare if it has none. */
+  /**
+   * Returns this device's role, which is its own entry in {@code devRoles}, or the spare role if it
+   * has no entry.
+   */
   public int role() {
     return roleOf(devNumber);
   }
 
-  /** The role of the device with that number; a spare if there is no such entry. */
+  /**
+   * Returns the role of the device with the given number, or the spare role if there is no such
+   * entry.
+   */
   public int roleOf(int number) {
     return number >= 0 && number < devRoles.length() ? devRoles.get(number) : ROLE_SPARE;
   }
 
-  /** Whether this device stands for one of the array's roles, in sync or being rebuilt. */
+  /**
+   * Returns whether this device holds one of the array's roles, whether it is in sync or being
+   * rebuilt.
+   */
   public boolean isActive() {
     return role() < ROLE_JOURNAL;
   }
 
   /**
-   * Whether a change that takes this member out is durable here and perhaps not everywhere: it
-   * keeps its role as long as that is so, and no node has gone on without it. A bit for each number
-   * below 64 in a field that Linux neither reads nor keeps then.
+   * Returns whether the removal of the given member is durable on this disk but perhaps not yet on
+   * all disks. In that state the member keeps its role, and no node has continued without it. The
+   * state is stored as one bit for each device number below 64, in a field that Linux neither reads
+   * nor preserves in this case.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Whether its events let this member be one that has all data, beside the freshest superblock. It
-   * lags by one if a node has died while it changed the array. It lags by two if that change takes
-   * it out, and a second node has died while it finished the change. By no more than two changes
-   * can its number have become another disk's that is leaving now.
+   * Returns whether this member's event count is close enough to the freshest superblock's for the
+   * member to have all data. A member lags by one if a node died while changing the array. It lags
+   * by two if that change removes the member and a second node died while completing the change.
+   * Within two changes, its device number cannot have been reassigned to another disk that is now
+   * leaving.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -235,12 +256,15 @@ public record Superblock(
         || (behind == 2 && freshest.isLeaving(devNumber) && freshest.roleOf(devNumber) == role());
   }
 
-  /** Whether nobody is {@linkplain #isLeaving leaving}. */
+  /** Returns whether no member is {@linkplain #isLeaving leaving}. */
   public boolean isSettled() {
     return !has(Feature.CLUSTERED) || has(Feature.RECOVERY_OFFSET) || recoveryOffset == 0;
   }
 
-  /** What it says when all nodes go by the change: members that were leaving are faulty. */
+  /**
+   * Returns this superblock as it will be once all nodes have applied the change, with the leaving
+   * members marked as faulty.
+   */
   public Superblock settled() {
     if (isSettled()) {
       return this;
@@ -262,17 +286,20 @@ public record Superblock(
     return (devflags & FAILFAST) != 0;
   }
 
-  /** Whether the members were all equal, and nobody wrote, when this superblock was written. */
+  /**
+   * Returns whether all members were identical, and no write was in flight, when this superblock
+   * was written.
+   */
   public boolean isClean() {
     return resyncOffset == MAX_SECTOR;
   }
 
-  /** When the array was created. */
+  /** Returns the time at which the array was created. */
   public Instant ctimeInstant() {
     return toInstant(ctime);
   }
 
-  /** When this superblock was last updated. */
+  /** Returns the time at which this superblock was last updated. */
   public Instant utimeInstant() {
     return toInstant(utime & ~(KEEPS_REDO | KEEPS_CHECKSUMS));
   }
@@ -282,14 +309,17 @@ public record Superblock(
   }
 
   /**
-   * Whether the program that wrote this superblock knew of the array's {@link RedoArea}. Linux and
-   * earlier releases write a time without this bit before they write data.
+   * Returns whether the program that wrote this superblock was aware of the array's {@link
+   * RedoArea}. Linux and earlier releases write a time without this bit before they write data.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
   }
 
-  /** The same for the array's {@link ChecksumArea}. */
+  /**
+   * Returns whether the program that wrote this superblock was aware of the array's {@link
+   * ChecksumArea}; see {@link #keepsRedo}.
+   */
   public boolean keepsChecksums() {
     return (utime & KEEPS_CHECKSUMS) != 0;
   }
@@ -307,17 +337,17 @@ public record Superblock(
     return (instant.getEpochSecond() & SECONDS_MASK) | ((long) (instant.getNano() / 1000) << 40);
   }
 
-  /** A builder that starts with this superblock's values. */
+  /** Returns a builder that is initialized with this superblock's values. */
   public Builder toBuilder() {
     return new Builder();
   }
 
-  /** A builder for a RAID1 superblock at sector 8; everything else is zero or empty. */
+  /** Returns a builder for a RAID1 superblock at sector 8, with all other fields zero or empty. */
   public static Builder builder() {
     return ZERO.toBuilder().level(1).superOffset(SUPER_OFFSET);
   }
 
-  /** Collects the fields of a {@link Superblock}; its setters are documented there. */
+  /** A builder for a {@link Superblock}, which documents the fields. */
   public final class Builder {
     private int featureMap = Superblock.this.featureMap;
     private UUID setUuid = Superblock.this.setUuid;
@@ -494,13 +524,19 @@ public record Superblock(
       return this;
     }
 
-    /** As {@link Superblock#keepsRedo}; {@link #utime} takes it away. */
+    /**
+     * Sets the flag that {@link Superblock#keepsRedo} returns. A later call of {@link #utime}
+     * overwrites it.
+     */
     public Builder keepsRedo(boolean value) {
       utime = value ? utime | KEEPS_REDO : utime & ~KEEPS_REDO;
       return this;
     }
 
-    /** As {@link Superblock#keepsChecksums}; {@link #utime} takes it away. */
+    /**
+     * Sets the flag that {@link Superblock#keepsChecksums} returns. A later call of {@link #utime}
+     * overwrites it.
+     */
     public Builder keepsChecksums(boolean value) {
       utime = value ? utime | KEEPS_CHECKSUMS : utime & ~KEEPS_CHECKSUMS;
       return this;

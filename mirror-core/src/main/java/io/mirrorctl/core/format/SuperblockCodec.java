@@ -7,13 +7,13 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The bytes of a superblock of metadata version 1.
+ * The encoder and decoder of a superblock in metadata version 1.
  *
  * <p>All integers are little-endian. The layout is that of {@code struct mdp_superblock_1} in
- * Linux's md_p.h; {@link SuperblockRules} says which values can be assembled.
+ * Linux's md_p.h. {@link SuperblockRules} defines which values allow the array to be assembled.
  */
 public final class SuperblockCodec {
-  /** Bytes kept for a superblock, whatever it needs. */
+  /** The space reserved for a superblock, regardless of its actual size. */
   public static final int BLOCK_BYTES = 4096;
 
   public static final int MAGIC = 0xA92B4EFC;
@@ -63,18 +63,18 @@ public final class SuperblockCodec {
   private SuperblockCodec() {}
 
   /**
-   * Reads a superblock.
+   * Decodes a superblock.
    *
-   * @param block the bytes from {@code foundAtSector}, {@link #BLOCK_BYTES} of them unless the
-   *     device ends before; neither position nor limit is changed
-   * @param foundAtSector where the bytes were read
-   * @param deviceSectors size of the device
+   * @param block {@link #BLOCK_BYTES} starting at {@code foundAtSector}, unless the device ends
+   *     earlier; neither position nor limit is changed
+   * @param foundAtSector the sector from which the bytes were read
+   * @param deviceSectors the size of the device
    */
   public static SuperblockRead decode(ByteBuffer block, long foundAtSector, long deviceSectors) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (b.remaining() < HEADER_BYTES) {
       return new SuperblockRead.Absent(
-          "the device ends %s bytes behind sector %s".formatted(b.remaining(), foundAtSector));
+          "the device ends %s bytes after sector %s".formatted(b.remaining(), foundAtSector));
     }
     if (b.getInt(AT_MAGIC) != MAGIC) {
       return new SuperblockRead.Absent("no md superblock at sector " + foundAtSector);
@@ -168,8 +168,9 @@ public final class SuperblockCodec {
   }
 
   /**
-   * The bytes of a superblock with its checksum, then zeroes: {@link #BLOCK_BYTES} in a direct
-   * little-endian buffer aligned to 4096, ready to be written at sector {@code superOffset}.
+   * Encodes a superblock with its checksum, padded with zeroes to {@link #BLOCK_BYTES}. The result
+   * is a direct little-endian buffer aligned to 4096, ready to be written at sector {@code
+   * superOffset}.
    */
   public static ByteBuffer encode(Superblock s) {
     ByteBuffer b =
@@ -220,7 +221,10 @@ public final class SuperblockCodec {
     return b;
   }
 
-  /** Bytes the superblock itself takes; what follows in its block is not covered by checksum. */
+  /**
+   * Returns the size of the superblock itself. The rest of its block is not covered by the
+   * checksum.
+   */
   public static int encodedBytes(Superblock superblock) {
     return encodedBytes(superblock.devRoles().length());
   }
@@ -229,22 +233,25 @@ public final class SuperblockCodec {
     return HEADER_BYTES + 2 * maxDev;
   }
 
-  /** Bytes to write for a superblock on a device with this logical block size. */
+  /**
+   * Returns the number of bytes to write for a superblock on a device with the given logical block
+   * size.
+   */
   public static int writeBytes(Superblock superblock, int logicalBlockBytes) {
     return Math.ceilDiv(encodedBytes(superblock), logicalBlockBytes) * logicalBlockBytes;
   }
 
-  /** Sectors the superblock takes, rounded up. */
+  /** Returns the size of the superblock in sectors, rounded up. */
   static long sectors(Superblock superblock) {
     return Math.ceilDiv(encodedBytes(superblock), SectorRange.SECTOR_BYTES);
   }
 
   /**
-   * The checksum of a superblock, an unsigned 32-bit value: the sum of its words, the carry folded
-   * in once, the checksum's own field taken as zero.
+   * Returns the checksum of a superblock as an unsigned 32-bit value. It is the sum of the
+   * superblock's words, with the checksum field treated as zero and the carry folded in once.
    *
-   * @param block starts at its position with the superblock
-   * @param maxDev number of roles, at most {@link Superblock#MAX_DEV}
+   * @param block a buffer whose position is at the start of the superblock
+   * @param maxDev the number of roles, at most {@link Superblock#MAX_DEV}
    */
   public static long checksum(ByteBuffer block, int maxDev) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -10,15 +10,15 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 
 /**
- * Takes md superblocks off a disk, those of all versions and damaged ones too, so that nobody takes
- * it for a member any more. Data and bitmap stay as they are.
+ * Erases md superblocks of all versions from a disk, including damaged superblocks, so that the
+ * disk is no longer recognized as a member. The data and the bitmap are not changed.
  */
 public final class SuperblockErasure {
   private SuperblockErasure() {}
 
   /**
-   * Where superblocks lie, by md's magic number alone. One inside the data of a member of version
-   * 1.2 is left out: it belongs to what the array holds.
+   * Returns the locations of superblocks, identified only by md's magic number. A superblock inside
+   * the data of a version 1.2 member is omitted, because it is part of the array's contents.
    */
   public static ImmutableList<SectorRange> find(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -37,7 +37,7 @@ public final class SuperblockErasure {
     return ImmutableList.copyOf(places);
   }
 
-  /** The place of a superblock of version 1.2, whatever is there. */
+  /** Returns the location of a version 1.2 superblock, regardless of what is stored there. */
   public static SectorRange usualPlace() {
     return block(Superblock.SUPER_OFFSET);
   }
@@ -47,8 +47,8 @@ public final class SuperblockErasure {
   }
 
   /**
-   * Overwrites a place with zeroes, durably. What lies beside it in a larger block of the device is
-   * kept, so nobody else may write there meanwhile.
+   * Durably overwrites a range with zeroes. Adjacent data in the same device block is read and
+   * rewritten, so no other writer may modify that block in the meantime.
    */
   public static void erase(BlockDevice device, SectorRange place) throws IOException {
     int minimum = device.blockSizes().minimum();

@@ -28,7 +28,8 @@ public record SuperblockExtension(
   private static final int CHECKSUMS = 1 << 9;
 
   public SuperblockExtension {
-    checkArgument(Superblock.isLogicalBlockSize(sectorBytes), "sector size %s", sectorBytes);
+    checkArgument(
+        Superblock.isLogicalBlockSize(sectorBytes), "invalid sector size %s", sectorBytes);
   }
 
   /** Returns the extension of a superblock, or empty if the field holds anything else. */

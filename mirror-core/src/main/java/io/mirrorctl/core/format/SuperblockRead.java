@@ -2,20 +2,20 @@ package io.mirrorctl.core.format;
 
 import java.util.Optional;
 
-/** What was found where a superblock may be. */
+/** The result of reading a location at which a superblock may be stored. */
 public sealed interface SuperblockRead {
 
-  /** A superblock of version 1.2 of a RAID1 array, every field in its range. */
+  /** A version 1.2 superblock of a RAID1 array, whose fields are all in range. */
   record Valid(Superblock superblock) implements SuperblockRead {}
 
   /**
-   * No superblock of metadata version 1.
+   * There is no superblock of metadata version 1.
    *
-   * @param reason what is there instead, for people
+   * @param reason a human-readable description of what was found instead
    */
   record Absent(String reason) implements SuperblockRead {}
 
-  /** A superblock that was damaged or belongs elsewhere: nothing it says can be believed. */
+  /** A superblock that is damaged or misplaced, so none of its contents can be trusted. */
   record Corrupt(String field, String expected, String found) implements SuperblockRead {
     @Override
     public String toString() {
@@ -24,15 +24,15 @@ public sealed interface SuperblockRead {
   }
 
   /**
-   * A superblock that is whole, its checksum right, and yet must not be used to assemble an array:
-   * another level or version, an unknown feature, a value outside its range.
+   * An intact superblock with a correct checksum that must nevertheless not be used to assemble an
+   * array, because it has another level or version, an unknown feature, or a value out of range.
    *
-   * @param superblock to be shown; its values are not checked
-   * @param reason everything that stands against it, for people
+   * @param superblock the superblock, for display only; its values are not validated
+   * @param reason a human-readable list of all problems
    */
   record Unsupported(Superblock superblock, String reason) implements SuperblockRead {}
 
-  /** The superblock that can be shown, valid or not supported. */
+  /** Returns the superblock if it can be displayed, whether it is valid or unsupported. */
   default Optional<Superblock> examinable() {
     return switch (this) {
       case Valid(Superblock superblock) -> Optional.of(superblock);

@@ -9,12 +9,17 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.ArrayList;
 import java.util.List;
 
-/** What stands against assembling an array by a superblock whose bytes are whole. */
+/**
+ * The validation rules that determine whether an intact superblock can be used to assemble an
+ * array.
+ */
 public final class SuperblockRules {
-  /** The largest bad-block log Linux reads: one page. */
+  /** The largest bad-block log that Linux reads, which is one page. */
   static final int MAX_BBLOG_SECTORS = 8;
 
-  /** Sectors kept for the superblock; nothing else may begin there. */
+  /**
+   * The number of sectors reserved for the superblock. No other structure may begin within them.
+   */
   public static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 
   private static final long MIN_DATA_SECTORS = 10;
@@ -59,7 +64,7 @@ public final class SuperblockRules {
         !s.has(Feature.RESHAPE_ACTIVE)
             && !s.has(Feature.RESHAPE_BACKWARDS)
             && !s.has(Feature.NEW_OFFSET),
-        "a reshape is under way; let Linux finish it");
+        "a reshape is in progress; let Linux finish it");
     require(!s.has(Feature.JOURNAL), "the array has a write journal");
     require(
         !s.has(Feature.PPL) && !s.has(Feature.MULTIPLE_PPLS), "the array has a partial parity log");
@@ -153,12 +158,12 @@ public final class SuperblockRules {
     require(s.events() >= 0, "events %s", Long.toUnsignedString(s.events()));
     require(
         isPosition(s.resyncOffset()),
-        "resync_offset %s lies behind size %s",
+        "resync_offset %s exceeds size %s",
         Long.toUnsignedString(s.resyncOffset()),
         Long.toUnsignedString(s.size()));
     require(
         !s.has(Feature.RECOVERY_OFFSET) || isPosition(s.recoveryOffset()),
-        "recovery_offset %s lies behind size %s",
+        "recovery_offset %s exceeds size %s",
         Long.toUnsignedString(s.recoveryOffset()),
         Long.toUnsignedString(s.size()));
   }

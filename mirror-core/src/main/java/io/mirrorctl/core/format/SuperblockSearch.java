@@ -7,7 +7,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Optional;
 
-/** Looks for a superblock of version 1.2, and for what may be there in its stead. */
+/** Searches a device for a version 1.2 superblock, or else for a superblock of another version. */
 public final class SuperblockSearch {
   private SuperblockSearch() {}
 
@@ -29,7 +29,10 @@ public final class SuperblockSearch {
         .orElse(read);
   }
 
-  /** What is at each place where a superblock of version 1 may be, 1.2 first. */
+  /**
+   * Reads every location at which a version 1 superblock may be stored, starting with that of
+   * version 1.2.
+   */
   public static ImmutableList<SuperblockRead> everywhere(AlignedReader reader) throws IOException {
     var reads = ImmutableList.<SuperblockRead>builder();
     for (long sector : sectorsOfVersion1(reader.deviceSectors())) {
@@ -38,7 +41,10 @@ public final class SuperblockSearch {
     return reads.build();
   }
 
-  /** Where versions 1.2, 1.1 and 1.0 have their superblocks on a device of this size. */
+  /**
+   * Returns the sectors at which versions 1.2, 1.1 and 1.0 store their superblocks on a device of
+   * the given size.
+   */
   static long[] sectorsOfVersion1(long deviceSectors) {
     long last = sectorOf10(deviceSectors);
     return last < 0
@@ -53,12 +59,18 @@ public final class SuperblockSearch {
         reader.deviceSectors());
   }
 
-  /** Where version 1.0 has its superblock; negative if the device is too small for one. */
+  /**
+   * Returns the sector at which version 1.0 stores its superblock, or a negative value if the
+   * device is too small.
+   */
   static long sectorOf10(long deviceSectors) {
     return deviceSectors < 24 ? -1 : (deviceSectors - 16) & ~7L;
   }
 
-  /** The sector of a superblock of version 0.90, whose byte order is that of its host. */
+  /**
+   * Returns the sector of a version 0.90 superblock, if there is one. Such a superblock has the
+   * byte order of the host that wrote it.
+   */
   public static Optional<Long> findOld(AlignedReader reader) throws IOException {
     long sector = (reader.deviceSectors() & ~127L) - 128;
     if (sector < 0) {

@@ -14,7 +14,7 @@ import java.util.Locale;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
-/** One pass of resync or recovery. */
+/** One pass of a resync or rebuild. */
 final class CopyAction implements SyncThread.Action {
   private static final long CHECKPOINT_NANOS = TimeUnit.SECONDS.toNanos(10);
   private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
@@ -53,9 +53,10 @@ final class CopyAction implements SyncThread.Action {
   }
 
   /**
-   * Whether everything is copied; if not, another pass is due.
+   * Runs the pass, and returns whether everything was copied. If not, another pass is needed.
    *
-   * @throws IOException also if some chunks could not be read and the rest is done
+   * @throws IOException on an error, including when some chunks could not be read and the rest has
+   *     been copied
    */
   boolean run() throws IOException, InterruptedException {
     boolean open = true;
@@ -132,7 +133,7 @@ final class CopyAction implements SyncThread.Action {
     }
   }
 
-  /** The next ranges, adjoining, of one chunk. */
+  /** Returns the next adjacent ranges within one chunk. */
   private List<SectorRange> batch(long from) {
     List<SectorRange> batch = new ArrayList<>();
     Optional<SectorRange> next = pass.next(from);

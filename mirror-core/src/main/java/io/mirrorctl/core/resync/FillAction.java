@@ -13,20 +13,21 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Makes the checksums that an array lacks from its data, in passes from its start to its end. It
- * gives way to all other actions, and goes on where it was.
+ * The background action that computes an array's missing checksums from its data, in passes from
+ * the start of the array to its end. It yields to all other actions, and later resumes where it
+ * stopped.
  *
- * <p>Threading: one thread; {@link #isDue} and {@link #progress} from any.
+ * <p>Threading: runs on one thread. Any thread may call {@link #isDue} and {@link #progress}.
  */
 final class FillAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
-  /** After so long, other nodes get their turn: they cannot ask for it. */
+  /** The time after which this node yields to other nodes, because they cannot request a turn. */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * Between two passes over a shared array, where each write leaves a page to fill; and after an
-   * error.
+   * The pause after an error, and between two passes over a shared array, in which every write
+   * leaves checksums to be computed.
    */
   private static final long REST_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -58,17 +59,17 @@ final class FillAction implements SyncThread.Action {
         NAME, position, scrubbing.sizeSectors(), pace.bytesPerSecond(), paused, 0);
   }
 
-  /** Whether there is something to fill now. Waits for nothing. */
+  /** Returns whether there are checksums to compute now. Does not block. */
   boolean isDue() {
     return env.ticker().read() - restsUntil >= 0 && work.unfilled(0, 1).isPresent();
   }
 
-  /** Nothing is filled for a while. */
+  /** Suspends the computation for a while. */
   void rest() {
     restsUntil = env.ticker().read() + REST_NANOS;
   }
 
-  /** Goes on until the end of the array, or until it has to give way. */
+  /** Runs until the end of the array, or until the action has to yield. */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     Windows windows = thread.windows(permit, this::ahead);
     try {
@@ -79,7 +80,7 @@ final class FillAction implements SyncThread.Action {
         }
       }
     } finally {
-      position = work.startOfPage(position); // a shared array keeps no part of a page
+      position = work.startOfPage(position); // A shared array does not keep a partly computed page.
       windows.leave();
     }
   }
@@ -109,7 +110,7 @@ final class FillAction implements SyncThread.Action {
     return true;
   }
 
-  /** The next ranges, adjoining. */
+  /** Returns the next adjacent ranges. */
   private List<SectorRange> batch() {
     List<SectorRange> batch = new ArrayList<>();
     long at = position;

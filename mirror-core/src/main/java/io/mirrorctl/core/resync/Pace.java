@@ -5,14 +5,18 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 
 /**
- * Computes how long to rest so that a speed limit is kept, and how fast it went lately.
+ * A rate limiter that computes how long to pause in order to stay within a speed limit, and
+ * measures the recent speed.
  *
- * <p>Threading: one thread; the speed may be read by any.
+ * <p>Threading: confined to one thread, except that any thread may read the speed.
  */
 final class Pace {
   private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
 
-  /** What was longer ago hardly counts for the speed, by which people reckon the end. */
+  /**
+   * The time constant of the moving average. Older measurements hardly affect the speed from which
+   * users estimate the completion time.
+   */
   private static final double MEMORY = 20.0 * SECOND;
 
   private final Env env;
@@ -27,7 +31,9 @@ final class Pace {
   private volatile long bytesPerSecond;
 
   /**
-   * @param clientRequests how many requests clients have made so far
+   * Creates a rate limiter.
+   *
+   * @param clientRequests supplies the number of requests that clients have made so far
    */
   Pace(Env env, LongSupplier clientRequests) {
     this.env = env;
@@ -37,13 +43,13 @@ final class Pace {
     this.windowStart = due;
   }
 
-  /** Nanoseconds to rest after so many bytes. */
+  /** Returns how many nanoseconds to pause after transferring the given number of bytes. */
   long restAfter(long bytes, SyncSpeed limits) {
     long now = env.ticker().read();
     measure(now, bytes);
     if (!limits.equals(lastLimits)) {
       lastLimits = limits;
-      due = Math.min(due, now); // a rest that the old ones wanted has ended with them
+      due = Math.min(due, now); // A pause that the old limits required ends when the limits change.
     }
     long requests = clientRequests.getAsLong();
     boolean busy = requests != lastRequests;

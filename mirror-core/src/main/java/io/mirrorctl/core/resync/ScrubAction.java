@@ -73,7 +73,10 @@ final class ScrubAction implements SyncThread.Action {
         mismatchSectors.get());
   }
 
-  /** Goes on from where it was; empty if it made way for copying and has to be run again. */
+  /**
+   * Resumes from the current position. Returns empty if the action yielded to a copy and has to be
+   * run again.
+   */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     Windows windows = thread.windows(permit, scrubbing::ahead);
     try {

@@ -4,15 +4,16 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.Mismatch;
 
 /**
- * What a check or repair found.
+ * The findings of a check or repair.
  *
  * @param action check or repair
- * @param complete whether it came to the end of the array
- * @param checkedSectors sectors looked at
- * @param mismatchSectors sectors in which members differed
- * @param mismatches the ranges, ascending; the first {@link #MOST_RANGES} of them
- * @param checksumErrorSectors sectors in which no member matched its checksum
- * @param provenSectors those of the sectors that differed in which checksums showed the right data
+ * @param complete whether the scan reached the end of the array
+ * @param checkedSectors the number of sectors checked
+ * @param mismatchSectors the number of sectors in which the members differed
+ * @param mismatches the first {@link #MOST_RANGES} mismatched ranges, in ascending order
+ * @param checksumErrorSectors the number of sectors in which no member matched its checksum
+ * @param provenSectors the number of mismatched sectors for which checksums identified the correct
+ *     data
  */
 public record ScrubReport(
     String action,
@@ -23,7 +24,7 @@ public record ScrubReport(
     long checksumErrorSectors,
     long provenSectors) {
 
-  /** Of an array without checksums. */
+  /** Creates a report for an array without checksums. */
   public ScrubReport(
       String action,
       boolean complete,
@@ -33,6 +34,6 @@ public record ScrubReport(
     this(action, complete, checkedSectors, mismatchSectors, mismatches, 0, 0);
   }
 
-  /** So many ranges are listed; all are counted. */
+  /** The maximum number of ranges that are listed. All mismatches are counted regardless. */
   public static final int MOST_RANGES = 100_000;
 }

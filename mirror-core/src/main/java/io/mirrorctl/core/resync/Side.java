@@ -9,16 +9,19 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 
-/** Works on several ranges side by side. */
+/** Runs a task on several ranges in parallel. */
 final class Side {
   private Side() {}
 
-  /** Work on one range. */
+  /** A task that processes one range. */
   interface RangeTask<T> {
     T on(SectorRange range) throws IOException;
   }
 
-  /** Returns all results in the order of the ranges, or the first error when all have ended. */
+  /**
+   * Runs the task on all ranges, and returns the results in the order of the ranges. If any task
+   * fails, throws the first error after all tasks have finished.
+   */
   static <T> List<T> bySide(List<SectorRange> ranges, RangeTask<T> task, Env env)
       throws IOException {
     List<CompletableFuture<T>> running = new ArrayList<>();

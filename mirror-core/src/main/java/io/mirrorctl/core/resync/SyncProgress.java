@@ -1,13 +1,13 @@
 package io.mirrorctl.core.resync;
 
 /**
- * How far an action has come.
+ * The progress of a background action on an array.
  *
  * @param action resync, recovery, check, repair or checksums
- * @param doneSectors of {@code totalSectors}
- * @param bytesPerSecond lately
- * @param paused by the operator
- * @param mismatchSectors found so far by check or repair
+ * @param doneSectors how many of the {@code totalSectors} are done
+ * @param bytesPerSecond the recent speed
+ * @param paused whether the operator has paused the action
+ * @param mismatchSectors the number of mismatched sectors that a check or repair has found so far
  */
 public record SyncProgress(
     String action,
@@ -17,12 +17,15 @@ public record SyncProgress(
     boolean paused,
     long mismatchSectors) {
 
-  /** 0 to 100. */
+  /** Returns the progress as a percentage from 0 to 100. */
   public double percent() {
     return totalSectors == 0 ? 100 : Math.min(100, 100.0 * doneSectors / totalSectors);
   }
 
-  /** Seconds until the end at the present speed; -1 if unknown. */
+  /**
+   * Returns the estimated number of seconds until completion at the current speed, or -1 if it is
+   * unknown.
+   */
   public long etaSeconds() {
     return bytesPerSecond == 0 || paused
         ? -1

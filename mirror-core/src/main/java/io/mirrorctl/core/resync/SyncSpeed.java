@@ -3,14 +3,16 @@ package io.mirrorctl.core.resync;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * Limits for copying and scrubbing, as md's sync_speed_min and sync_speed_max.
+ * The speed limits for copying and scrubbing, which correspond to md's sync_speed_min and
+ * sync_speed_max.
  *
- * @param minBytesPerSecond kept up also while clients use the array
- * @param maxBytesPerSecond never exceeded, whatever the minimum is; 0 for no limit
+ * @param minBytesPerSecond the speed that is maintained even while clients use the array
+ * @param maxBytesPerSecond the speed that is never exceeded, regardless of the minimum; 0 for no
+ *     limit
  */
 public record SyncSpeed(long minBytesPerSecond, long maxBytesPerSecond) {
 
-  /** 10 MiB/s beside clients, as fast as it goes when there are none. */
+  /** The default limits: 10 MiB/s while clients are active, and unlimited otherwise. */
   public static final SyncSpeed DEFAULT = new SyncSpeed(10 << 20, 0);
 
   public SyncSpeed {
@@ -18,7 +20,7 @@ public record SyncSpeed(long minBytesPerSecond, long maxBytesPerSecond) {
     checkArgument(maxBytesPerSecond >= 0, "the maximum speed must not be negative");
   }
 
-  /** Bytes per second, 0 for no limit. */
+  /** Returns the applicable limit in bytes per second, or 0 for no limit. */
   long limit(boolean besideClients) {
     if (!besideClients) {
       return maxBytesPerSecond;

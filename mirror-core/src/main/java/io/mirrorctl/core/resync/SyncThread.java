@@ -22,22 +22,22 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * Keeps the members of one array equal: copies whenever the array says there is work, scrubs when
- * asked, makes missing checksums when there is nothing else to do; one action at a time, within the
- * speed limits.
+ * The background thread that keeps the members of one array identical. It copies whenever the array
+ * has work, scrubs on request, and computes missing checksums when there is nothing else to do. It
+ * runs one action at a time, within the speed limits.
  *
- * <p>Threading: one thread of its own; every method may be called from any thread.
+ * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
 public final class SyncThread implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(SyncThread.class.getName());
 
-  /** A failed pass is tried again after this time, or when the members change. */
+  /** A failed pass is retried after this time, or when the members change. */
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
-  /** How often a resting thread checks whether the permit is wanted. */
+  /** The interval at which a sleeping thread checks whether its permit has been requested. */
   private static final long LOOK_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
-  /** There is work that cannot begin yet: looked at again after this time, or when woken. */
+  /** Work that cannot start yet is checked again after this time, or when the thread is woken. */
   private static final long NOT_YET_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final MirrorArray array;
@@ -52,7 +52,7 @@ public final class SyncThread implements AutoCloseable {
   private boolean stopping;
   private boolean woken = true;
 
-  /** The last pass failed; another is due at this time of the ticker. */
+  /** Whether the last pass failed. The next pass is then due at the ticker time {@code retryAt}. */
   private boolean resting;
 
   private long retryAt;
@@ -60,10 +60,10 @@ public final class SyncThread implements AutoCloseable {
   private boolean scrubCancelled;
   private Action running;
 
-  /** The thread while it waits for other nodes; null else. */
+  /** The thread while it is waiting for other nodes; otherwise null. */
   private Thread waiting;
 
-  /** Something the thread is doing. */
+  /** An action that the thread runs. */
   interface Action {
     SyncProgress progress(boolean paused);
   }
@@ -77,7 +77,7 @@ public final class SyncThread implements AutoCloseable {
     this.fill = new FillAction(array, cluster.isShared(), this, env);
   }
 
-  /** Begins to work. An array that was assembled read-only is left alone. */
+  /** Starts the thread. Does nothing for an array that was assembled read-only. */
   public void start() {
     if (array.isReadOnly()) {
       ended.countDown();
@@ -88,13 +88,14 @@ public final class SyncThread implements AutoCloseable {
     env.io().execute(this::run);
   }
 
-  /** What is going on; empty if nothing is. */
+  /** Returns the progress of the current action, or empty if no action is running. */
   public Optional<SyncProgress> progress() {
     return locked(() -> Optional.ofNullable(running).map(action -> action.progress(paused)));
   }
 
   /**
-   * Whether nothing is going on and nothing is left to do; false while a failed pass is retried.
+   * Returns whether no action is running and no work remains. Returns false while a failed pass is
+   * waiting to be retried.
    */
   public boolean isIdle() {
     return locked(() ->
@@ -103,7 +104,7 @@ public final class SyncThread implements AutoCloseable {
             && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue())));
   }
 
-  /** As {@link #isIdle}, but the making of checksums does not count. */
+  /** Like {@link #isIdle}, but ignores the computation of checksums. */
   public boolean isSettled() {
     return locked(() ->
         (running == null || running == fill)
@@ -136,11 +137,11 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Compares all members, and corrects what differs if asked; begins when nothing is to be copied,
-   * and gives way to copying that becomes due meanwhile.
+   * Compares all members, and corrects any differences if requested. The scrub starts when nothing
+   * needs to be copied, and yields to any copying that becomes necessary while it runs.
    *
-   * @return completes when done, or cancelled by {@link #cancelScrub} with what was found until
-   *     then. Cancelling the future or timing it out also ends the scrub.
+   * @return a future that completes when the scrub is done, or with the findings so far if {@link
+   *     #cancelScrub} is called. Cancelling the future or timing it out also ends the scrub.
    */
   public CompletableFuture<ScrubReport> scrub(Scrubbing.Correction correction) throws IOException {
     return request(correction, OptionalLong.empty());
@@ -168,7 +169,7 @@ public final class SyncThread implements AutoCloseable {
         throw new IOException(array.name() + " is read-only or being stopped");
       }
       if (requested != null) {
-        throw new IOException("a check or repair of " + array.name() + " is going on already");
+        throw new IOException("a check or repair of " + array.name() + " is already in progress");
       }
       requested = request;
       scrubCancelled = false;
@@ -185,12 +186,12 @@ public final class SyncThread implements AutoCloseable {
     update(() -> scrubCancelled |= request.equals(requested));
   }
 
-  /** Ends a check or repair; does nothing if there is none. */
+  /** Ends the current check or repair. Does nothing if there is none. */
   public void cancelScrub() {
     update(() -> scrubCancelled = requested != null);
   }
 
-  /** Ends the action at a safe point, keeping how far it came, and the thread. */
+  /** Stops the current action at a safe point, saves its progress, and stops the thread. */
   @Override
   public void close() {
     update(() -> {
@@ -241,9 +242,10 @@ public final class SyncThread implements AutoCloseable {
       while (awaitWork()) {
         try {
           work();
-        } catch (RuntimeException | Error e) { // a shortage of memory or threads passes
+        } catch (RuntimeException
+            | Error e) { // A shortage of memory or threads is temporary, so keep running.
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
-          failRequested(new IOException("it failed: " + e, e));
+          failRequested(new IOException("the check or repair failed: " + e, e));
           restFor(RETRY_NANOS);
           fill.rest();
         }
@@ -268,7 +270,7 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** Returns false when the thread is to end. */
+  /** Waits for work. Returns false when the thread has to stop. */
   private boolean awaitWork() throws InterruptedException {
     lock.lock();
     try {
@@ -289,7 +291,10 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** Lock held. After a pass that failed only when something has changed, or later. */
+  /**
+   * Returns whether a copy should start. After a failed pass, that is the case only once something
+   * has changed or the retry delay has passed. The caller must hold the lock.
+   */
   private boolean isCopyDue() {
     boolean tooEarly = resting && !woken && env.ticker().read() < retryAt;
     if (tooEarly || array.sync().isHeld()) {
@@ -302,12 +307,12 @@ public final class SyncThread implements AutoCloseable {
     return !array.sync().isHeld() && isDone() && fill.isDue();
   }
 
-  /** Whether the making of checksums has to make way. */
+  /** Returns whether the computation of checksums has to yield to other work. */
   boolean isOtherWaiting() {
     return locked(() -> requested != null || array.sync().isHeld() || !isDone());
   }
 
-  /** Whether a scrub has to make way. */
+  /** Returns whether a scrub has to yield to a copy. */
   boolean isCopyWaiting() {
     return locked(() -> isCopyDue() && !isDone());
   }
@@ -335,14 +340,15 @@ public final class SyncThread implements AutoCloseable {
       turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
-      if (request != null) { // kept, it would be work at once
+      if (request != null) { // If the request were kept, it would be retried immediately.
         fail(request, e);
       }
       return;
     }
     try (ClusterPort.Permit permit = turn) {
       array.checksums().work().beginTurn();
-      copyDue &= !onlyFills; // other nodes do not wait for such a turn; a copy takes its own
+      // Other nodes do not wait for a checksum turn, so a copy needs its own permit.
+      copyDue &= !onlyFills;
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
         copy(new CopyAction(pass.get(), permit, new Pace(env, array::clientRequests), this, env));
@@ -358,7 +364,10 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** Without events: on a shared array it comes again and again. */
+  /**
+   * Computes missing checksums. No events are emitted, because on a shared array this action runs
+   * repeatedly.
+   */
   private void fill(ClusterPort.Permit permit) throws IOException, InterruptedException {
     update(() -> running = fill);
     try (Closeable _ = array.checksums().work()::endTurn) {
@@ -368,7 +377,10 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** Waits for other nodes to be done; {@link #close} ends it. */
+  /**
+   * Waits until the other nodes have finished, and returns the permit. {@link #close} interrupts
+   * the wait.
+   */
   private ClusterPort.Permit permit(boolean onlyFills) throws IOException, InterruptedException {
     lock.lock();
     try {
@@ -387,7 +399,7 @@ public final class SyncThread implements AutoCloseable {
       lock.lock();
       try {
         waiting = null;
-        var _ = Thread.interrupted(); // the loop sees any request to stop
+        var _ = Thread.interrupted(); // The main loop detects any request to stop.
       } finally {
         lock.unlock();
       }
@@ -465,10 +477,12 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Rests as long as the pace wants, and as long as the operator paused, unless a repair waits.
+   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused
+   * the action, unless a repair is waiting.
    *
-   * @param limits by which the pace wants it: others end the rest
-   * @return false if the action is to end
+   * @param limits the limits from which the time was computed; a change of the limits ends the
+   *     sleep
+   * @return false if the action has to end
    */
   boolean rest(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
       throws InterruptedException {
@@ -490,7 +504,10 @@ public final class SyncThread implements AutoCloseable {
     }
   }
 
-  /** A node that pauses beside other nodes ends the action: it must not keep them from copying. */
+  /**
+   * Returns whether the action has to end because this node is paused on a shared array, where it
+   * must not keep other nodes from copying.
+   */
   boolean makesWay() {
     return cluster.isShared() && isPaused();
   }
@@ -499,12 +516,15 @@ public final class SyncThread implements AutoCloseable {
     return stopping || (scrub && scrubCancelled);
   }
 
-  /** Announces to other nodes, if there are any, what an action copies. */
+  /**
+   * Returns the resync windows through which an action announces its ranges to other nodes, if
+   * there are any.
+   */
   Windows windows(ClusterPort.Permit permit, Windows.Course course) {
     return cluster.isShared() ? new Windows.Announced(permit, course, env) : new Windows.None();
   }
 
-  /** The ranges that are copied or compared side by side. */
+  /** The number of ranges that are copied or compared in parallel. */
   static final int PARALLEL = 4;
 
   static long sectors(List<SectorRange> ranges) {

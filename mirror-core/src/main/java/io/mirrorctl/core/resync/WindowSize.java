@@ -3,17 +3,20 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * How much is copied in one window: so much that no write waits for it longer than a bound. A
- * window is closed to others from when it is announced, at the start of the one before it, until
- * the one after it has become the current one: while two are copied and one is announced.
+ * Chooses the size of a resync window, so that no write waits for the window longer than a bound. A
+ * window blocks other nodes from its announcement, at the start of the previous window, until the
+ * next window becomes current. That period covers the copying of two windows and one announcement.
  *
- * <p>If announcing takes more than half of the bound, the bound is passed by what it takes more:
- * below a quarter of the bound for copying there would be nothing but announcing.
+ * <p>If an announcement takes more than half of the bound, the bound is exceeded by the excess.
+ * With less than a quarter of the bound for copying, nearly all time would be spent on
+ * announcements.
  *
- * <p>Used by one thread.
+ * <p>Threading: confined to one thread.
  */
 final class WindowSize {
-  /** No write of another node waits longer than that for a window, as long as speeds are steady. */
+  /**
+   * The longest time that another node's write waits for a window, as long as speeds are steady.
+   */
   static final long BOUND_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   static final long FIRST = (4L << 20) / 512;
@@ -26,12 +29,12 @@ final class WindowSize {
     return sectors;
   }
 
-  /** A window was announced in so many nanoseconds. */
+  /** Records the duration of an announcement, in nanoseconds. */
   void announced(long nanos) {
     announcing = announcing == 0 ? nanos : (announcing + nanos) / 2;
   }
 
-  /** So many sectors of a window were copied in so many nanoseconds. */
+  /** Records how many sectors of a window were copied, and in how many nanoseconds. */
   void copied(long copied, long nanos) {
     long time = Math.max(BOUND_NANOS / 4, (BOUND_NANOS - announcing) / 2);
     double fitting = (double) copied * time / Math.max(1, nanos);

@@ -13,42 +13,48 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The windows of one action: other nodes do not write where it copies, and while it copies one
- * window they are notified of the next (decision 9).
+ * The resync windows of one action. Other nodes do not write in the window that the action is
+ * copying, and they are notified of the next window while the current window is copied (decision
+ * 9).
  *
- * <p>Contract: between {@link #enter} and the next call nobody else writes in what it returned,
- * whatever was announced ahead or went wrong with that. Announcing ahead is a task that begins when
- * a window is entered and that every later announcement waits for, so there is one at a time.
+ * <p>Contract: between {@link #enter} and the next call, no other node writes in the returned
+ * ranges, regardless of what was announced in advance or whether that announcement failed. An
+ * advance announcement is a task that starts when a window is entered. Every later announcement
+ * waits for it, so at most one announcement is in flight.
  *
- * <p>Threading: one thread.
+ * <p>Threading: confined to one thread.
  */
 sealed interface Windows {
 
-  /** What will be copied, as far as is known now. */
+  /** The ranges that will be copied, as far as they are currently known. */
   @FunctionalInterface
   interface Course {
-    /** The first sectors at or after {@code from}, adjoining; about so many, or fewer. */
+    /**
+     * Returns the first contiguous range at or after {@code from}, of at most about the given
+     * length.
+     */
     Optional<SectorRange> ahead(long from, long sectors);
   }
 
   /**
-   * Returns when no other node writes there.
+   * Waits until no other node writes in the first of the given ranges.
    *
-   * @param batch rising ranges that are to be copied next
-   * @return the first of them: those that may be copied now
+   * @param batch the ranges to copy next, in ascending order
+   * @return the leading ranges of the batch that may be copied now
    */
   List<SectorRange> enter(List<SectorRange> batch) throws IOException;
 
   /**
-   * How long to rest before what is at or after {@code position} if the pace wants so many
-   * nanoseconds: nobody is to wait for a window in which nothing is copied.
+   * Returns how long to pause before copying the data at or after {@code position}, given the pause
+   * that the rate limiter requires. The window is released first, so that no node waits for a
+   * window in which nothing is being copied.
    */
   long rest(long nanos, long position) throws IOException;
 
-  /** Nothing is copied any more, or for now. */
+  /** Releases the windows, because copying has ended or is suspended. */
   void leave() throws IOException;
 
-  /** Of an array that one node has for itself. */
+  /** The implementation for an array that one node uses exclusively. */
   record None() implements Windows {
     @Override
     public List<SectorRange> enter(List<SectorRange> batch) {
@@ -64,9 +70,9 @@ sealed interface Windows {
     public void leave() {}
   }
 
-  /** Of an array that other nodes use too. */
+  /** The implementation for an array that other nodes use too. */
   final class Announced implements Windows {
-    /** What a shorter rest would bring is not worth another announcement. */
+    /** The minimum length of a pause. A shorter pause is not worth another announcement. */
     static final long SHORTEST_REST_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
     private final Permit permit;
@@ -74,22 +80,25 @@ sealed interface Windows {
     private final Env env;
     private final WindowSize size = new WindowSize();
 
-    /** What was last announced to other nodes, or is being announced. */
+    /** The windows that were last announced to other nodes, or are being announced. */
     private List<Window> told = List.of();
 
-    /** What all have answered. */
+    /** The windows that all nodes have acknowledged. */
     private List<Window> answered = List.of();
 
-    /** What is copied at the moment; one of those answered. */
+    /** The window that is being copied, which is one of the acknowledged windows. */
     private Optional<Window> current = Optional.empty();
 
     private long enteredAt;
     private long copied;
 
-    /** Whether windows follow each other without a rest. */
+    /** Whether windows follow each other without a pause. */
     private boolean inARow = true;
 
-    /** The announcement on its way, with the nanoseconds it takes; null if there is none. */
+    /**
+     * The announcement in flight, whose result is its duration in nanoseconds; null if there is
+     * none.
+     */
     private CompletableFuture<Long> announcing;
 
     Announced(Permit permit, Course course, Env env) {
@@ -138,7 +147,7 @@ sealed interface Windows {
       announceAhead();
     }
 
-    /** Also lets go of the window that was copied last. */
+    /** Announces the next window in advance, and releases the previously copied window. */
     private void announceAhead() {
       Window window = current.orElseThrow();
       List<Window> windows = new ArrayList<>(List.of(window));
@@ -207,7 +216,7 @@ sealed interface Windows {
     public long rest(long nanos, long position) throws IOException {
       if (nanos < SHORTEST_REST_NANOS
           || course.ahead(position, 1).filter(this::isCurrent).isPresent()) {
-        return 0; // the pace remembers it
+        return 0; // The rate limiter carries the skipped pause over.
       }
       leave();
       return nanos;

@@ -1,5 +1,6 @@
 /**
- * When and how fast members are made equal: resync, recovery and scrub.
+ * The scheduling and throttling of the actions that make members identical: resync, rebuild and
+ * scrub.
  *
  * <p>API: {@link SyncThread}, {@link SyncProgress}, {@link SyncSpeed} and {@link ScrubReport}. The
  * rest may change in any release.

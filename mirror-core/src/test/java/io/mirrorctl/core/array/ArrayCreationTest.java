@@ -30,7 +30,7 @@ class ArrayCreationTest {
     return disk.peek(0, (int) disk.sizeBytes());
   }
 
-  /** Lets one write of all fail; says whether it came to that. */
+  /** Makes one of the writes fail, and returns whether that write was reached. */
   private static boolean overwrite(List<SimDisk> disks, int failing) throws IOException {
     var writes = new AtomicInteger();
     for (SimDisk disk : disks) {

@@ -19,11 +19,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** What an array's user keeps on its disks goes where they go. */
+/** Tests that the note that an array's user stores on the disks moves with the disks. */
 class ArrayNoteTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
-  /** The data begin at 1 MiB. */
+  /** The data begins at 1 MiB. */
   private static final SectorRange PLACE = SectorRange.ofLength(1024, 512);
 
   @ParameterizedTest
@@ -78,7 +78,7 @@ class ArrayNoteTest {
         .contains(text);
   }
 
-  /** As a removed disk does that comes back with what it had. */
+  /** This happens when a removed disk returns with its old note. */
   @Test
   void theNewestCounts() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);

@@ -28,7 +28,7 @@ import java.util.function.UnaryOperator;
 import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.awaitility.Awaitility;
 
-/** Arrays on simulated disks, and what tests ask of them. */
+/** Test helpers that create and inspect arrays on simulated disks. */
 public final class ArrayRig {
   public static final long CHUNK = 64 << 10;
   public static final long DISK_BYTES = 8 << 20;
@@ -36,7 +36,10 @@ public final class ArrayRig {
 
   private ArrayRig() {}
 
-  /** Disks whose data area has little more than one read unit, with room for chunks of 4 KiB. */
+  /**
+   * Returns disks whose data area is slightly larger than one read unit, with space for 4 KiB
+   * bitmap chunks.
+   */
   public static List<SimDisk> smallDisks(int count) {
     List<SimDisk> disks = new ArrayList<>();
     for (int i = 0; i < count; i++) {
@@ -53,7 +56,7 @@ public final class ArrayRig {
     return disks;
   }
 
-  /** Makes an array whose members are taken to be equal. */
+  /** Creates an array whose members are assumed to be identical. */
   public static void createArray(BitmapKind kind, List<SimDisk> members, SimDisk... spares)
       throws IOException {
     createArray(kind, true, members, List.of(), spares);
@@ -108,19 +111,22 @@ public final class ArrayRig {
         .write();
   }
 
-  /** Disks of an array with a bitmap, whose members are taken to be equal. */
+  /** Returns the disks of an array with a bitmap, whose members are assumed to be identical. */
   public static List<SimDisk> newDisks(int count) throws IOException {
     return newDisks(BitmapKind.INTERNAL, count);
   }
 
-  /** The same with this bitmap. */
+  /**
+   * Returns the disks of an array with the given kind of bitmap, whose members are assumed to be
+   * identical.
+   */
   public static List<SimDisk> newDisks(BitmapKind kind, int count) throws IOException {
     List<SimDisk> disks = disks(count);
     createArray(kind, disks);
     return disks;
   }
 
-  /** A clustered array whose members log what they cannot write. */
+  /** Creates a clustered array whose members log the sectors that they cannot write. */
   static void createWithBadBlockLog(List<SimDisk> members) throws IOException {
     ArrayCreation.plan(
             new ArrayCreation.Request(
@@ -164,7 +170,7 @@ public final class ArrayRig {
     return data;
   }
 
-  /** The disk from which this byte is read; they may also be asked whether they answer. */
+  /** Returns the disk from which the given byte is read. The disks may also receive probes. */
   public static SimDisk readerOf(LocalMirror mirror, List<SimDisk> disks, long offset)
       throws IOException {
     for (int tries = 0; tries < 10; tries++) {
@@ -211,7 +217,7 @@ public final class ArrayRig {
     return ((SuperblockRead.Valid) MemberMetadata.read(disk).superblock()).superblock();
   }
 
-  /** Puts a changed superblock on the disk, as if it had been there all along. */
+  /** Writes a modified superblock to the disk, as if it had always been there. */
   public static void rewrite(SimDisk disk, UnaryOperator<Superblock.Builder> change)
       throws IOException {
     byte[] block = new byte[SuperblockCodec.BLOCK_BYTES];
@@ -219,7 +225,7 @@ public final class ArrayRig {
     disk.corrupt(Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES, block);
   }
 
-  /** Puts these sectors of the disk, and no others, into its bad-block log. */
+  /** Makes the disk's bad-block log contain exactly these sectors. */
   public static void logBad(SimDisk disk, SectorRange bad) throws IOException {
     Superblock own = superblock(disk);
     byte[] log = new byte[own.bblogSize() * SectorRange.SECTOR_BYTES];
@@ -228,17 +234,17 @@ public final class ArrayRig {
     rewrite(disk, s -> s.with(Feature.BAD_BLOCKS));
   }
 
-  /** Where the data area begins on the disk, in bytes. */
+  /** Returns the byte offset of the data area on the disk. */
   public static long dataStart(SimDisk disk) throws IOException {
     return superblock(disk).dataOffset() * SectorRange.SECTOR_BYTES;
   }
 
-  /** The disk's sectors that hold these bytes of the array. */
+  /** Returns the disk's sectors that hold the given bytes of the array. */
   public static SectorRange onDisk(SimDisk disk, long offset, long length) throws IOException {
     return SectorRange.coveringBytes(dataStart(disk) + offset, length);
   }
 
-  /** The data area as it is on the disk. */
+  /** Returns the contents of the disk's data area. */
   public static byte[] data(SimDisk disk) throws IOException {
     Superblock superblock = superblock(disk);
     return disk.peek(
@@ -262,7 +268,7 @@ public final class ArrayRig {
     return events;
   }
 
-  /** Closes what a refused assembly has closed already, for another look. */
+  /** Reopens the disks that a refused assembly has closed. */
   public static List<SimDisk> again(List<SimDisk> disks) throws IOException {
     for (SimDisk disk : disks) {
       disk.close();
@@ -270,7 +276,7 @@ public final class ArrayRig {
     return reopen(disks);
   }
 
-  /** An assembly is refused for this reason, which it tells. */
+  /** Asserts that an assembly is refused with the given reason and message. */
   public static void refused(ArrayException.Reason reason, String what, ThrowingCallable call) {
     assertThatThrownBy(call)
         .isInstanceOfSatisfying(ArrayException.class, e -> assertThat(e.reason()).isEqualTo(reason))

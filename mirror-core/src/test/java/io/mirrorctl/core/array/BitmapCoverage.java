@@ -15,13 +15,13 @@ import java.util.Arrays;
 import java.util.List;
 
 /**
- * Invariant I2, from the disks of a dead array alone: where members differ that will be taken for
- * equal, each of them has the bit.
+ * Checks invariant I2 using only the disks of a crashed array: wherever members that will be
+ * assumed identical differ, each of them has the bit set.
  */
 public final class BitmapCoverage {
   private BitmapCoverage() {}
 
-  /** Throws an error that names the chunk unless it holds. */
+  /** Throws an error that names the chunk if the invariant is violated. */
   static void check(List<SimDisk> disks) throws IOException {
     AssemblyPlan plan = plan(disks);
     List<Candidate> inSync =
@@ -38,7 +38,7 @@ public final class BitmapCoverage {
     }
   }
 
-  /** What an assembly with --run makes of the disks. */
+  /** Returns the plan of an assembly of the disks with --run. */
   public static AssemblyPlan plan(List<SimDisk> disks) throws IOException {
     List<Candidate> candidates = new ArrayList<>();
     for (SimDisk disk : disks) {
@@ -87,7 +87,7 @@ public final class BitmapCoverage {
     }
   }
 
-  /** In any slot. */
+  /** Returns whether the chunk is dirty in any slot. */
   private static boolean isDirty(Candidate holder, int chunk) throws IOException {
     for (int slot = 0; slot < holder.metadata().bitmapHeaders().size(); slot++) {
       if (slot(holder, slot).isDirty(chunk)) {

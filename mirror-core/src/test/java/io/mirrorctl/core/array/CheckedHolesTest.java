@@ -18,9 +18,7 @@ import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/**
- * What is a hole in every member is not read when they are compared, and nothing else is left out.
- */
+/** Tests that a check skips the ranges that are holes on every member, and nothing else. */
 class CheckedHolesTest {
   private static final long UNIT = ReadSelection.UNIT_BYTES;
 

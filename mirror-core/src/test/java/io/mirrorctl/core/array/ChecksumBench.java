@@ -22,8 +22,8 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 
 /**
- * As {@link CrashBench}, with checksums: eight blocks in two chunks and three pages. So a chunk has
- * two pages, and the second page lies in both chunks.
+ * A fixture like {@link CrashBench}, with checksums. It has eight blocks in two chunks and three
+ * pages, so each chunk has two pages and the second page spans both chunks.
  */
 public final class ChecksumBench {
   public static final int BLOCKS = 8;
@@ -33,7 +33,7 @@ public final class ChecksumBench {
 
   private ChecksumBench() {}
 
-  /** Two members of a stopped array, all of whose blocks have checksums. */
+  /** Returns the two members of a stopped array in which all blocks have checksums. */
   public static List<SimDisk> covered(BitmapKind kind) throws IOException {
     return covered(kind, List.of(disk(0), disk(1)));
   }
@@ -76,7 +76,7 @@ public final class ChecksumBench {
     return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
   }
 
-  /** A block whose versions differ in one sector, so that a power cut has few outcomes. */
+  /** Returns a block whose versions differ in one sector, so that a power cut has few outcomes. */
   public static byte[] content(int version) {
     return Arrays.copyOf(ArrayRig.bytes(version, 512), BLOCK_BYTES);
   }
@@ -91,7 +91,7 @@ public final class ChecksumBench {
     return data.array();
   }
 
-  /** One turn in which unknown pages are filled from the data. */
+  /** Runs one pass that computes the unknown checksum pages from the data. */
   public static void fill(MirrorArray array) throws IOException {
     ChecksumWork work = array.checksums().work();
     work.beginTurn();
@@ -103,12 +103,12 @@ public final class ChecksumBench {
     work.endTurn();
   }
 
-  /** What the bitmap's daemon does after a sweep. */
+  /** Does what the bitmap's daemon does after a sweep. */
   public static void store(MirrorArray array) throws IOException {
     array.checksums().work().tick(false);
   }
 
-  /** One turn in which all of the array is checked. */
+  /** Runs one pass that checks the whole array. */
   public static List<Mismatch> check(MirrorArray array, Correction correction) throws IOException {
     array.checksums().work().beginTurn();
     List<Mismatch> found =
@@ -117,16 +117,16 @@ public final class ChecksumBench {
     return found;
   }
 
-  /** Something that happens between two operations of a disk. */
+  /** An action that runs between two operations of a disk. */
   public interface Event {
     void run() throws IOException;
   }
 
   /**
-   * Lets it happen before the first such operation.
+   * Runs the event before the first matching operation.
    *
-   * @param disk takes the hook
-   * @return whether it has happened
+   * @param disk the disk on which the hook is installed
+   * @return whether the event has run
    */
   public static AtomicBoolean once(
       Consumer<SimDisk.Hook> disk, Predicate<SimOperation> when, Event event) {
@@ -139,14 +139,17 @@ public final class ChecksumBench {
     return happened;
   }
 
-  /** I13 for these in-sync members together, and for each alone. */
+  /** Asserts I13 for these in-sync members together, and for each alone. */
   public static void assertTrueOnDisks(List<SimDisk> inSync) {
     var oracle = new ChecksumOracle();
     oracle.check(inSync);
     inSync.forEach(disk -> oracle.check(List.of(disk)));
   }
 
-  /** Neither reads nor a check call anything wrong, nor has anything since the array started. */
+  /**
+   * Asserts that neither reads nor a check report a checksum error, and that none has been reported
+   * since the array started.
+   */
   public static void assertNoneIsCalledWrong(MirrorArray array) throws IOException {
     array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
     List<String> wrong = new ArrayList<>();

@@ -17,7 +17,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Random;
 
-/** Arrays of 2 MiB with small pages of checksums on simulated disks, and what tests do to them. */
+/** Test helpers for 2 MiB arrays with small checksum pages on simulated disks. */
 public final class ChecksumRig {
   public static final int BLOCK = ChecksumArea.BLOCK_BYTES;
   public static final int SIZE = 2 << 20;
@@ -26,7 +26,7 @@ public final class ChecksumRig {
 
   private ChecksumRig() {}
 
-  /** Disks of an array that has room for checksums, and none yet. */
+  /** Returns the disks of an array that has space for checksums but none yet. */
   public static List<SimDisk> withRoom(int count) throws IOException {
     List<SimDisk> disks = ArrayRig.disks(count);
     ArrayCreation.plan(request(disks, SIZE), Env.system()).write();
@@ -49,7 +49,7 @@ public final class ChecksumRig {
         false);
   }
 
-  /** Disks of a stopped array that holds {@link #content}, with all its checksums. */
+  /** Returns the disks of a stopped array that holds {@link #content}, with complete checksums. */
   public static List<SimDisk> covered(int count) throws IOException {
     List<SimDisk> disks = withRoom(count);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
@@ -66,7 +66,7 @@ public final class ChecksumRig {
     return all;
   }
 
-  /** Changes one byte of a block on a disk, as rot does. */
+  /** Changes one byte of a block on a disk, as bit rot does. */
   public static void rot(SimDisk disk, long block, int by) throws IOException {
     long at = dataStart(disk) + block * BLOCK;
     byte[] data = disk.peek(at, BLOCK);

@@ -22,8 +22,8 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An array of two members and two chunks in the hands of one thread: nothing happens that is not
- * asked for, and the same again gives the same disks.
+ * A deterministic fixture: an array of two members and two chunks that a single thread drives.
+ * Nothing happens unless it is requested, and the same steps produce the same disks.
  */
 public final class CrashBench {
   public static final int CHUNK_SECTORS = 8;
@@ -88,7 +88,7 @@ public final class CrashBench {
         env(io));
   }
 
-  /** Copies until nothing is to be copied. */
+  /** Copies until nothing remains to be copied. */
   public static void copyAll(MirrorArray array) throws IOException {
     boolean done = false;
     while (!done) {

@@ -10,29 +10,35 @@ import java.util.TreeMap;
 import java.util.stream.IntStream;
 
 /**
- * All that a power cut may leave of a {@link DiskLog}. What was written since a disk's last flush,
- * and what is on its way, is there or not for each sector by itself, in any of the versions that it
- * had; and within a step each disk is cut off at a point of its own.
+ * Enumerates all disk states that a power cut can leave during a {@link DiskLog}. Each sector that
+ * was written since a disk's last flush, or is in flight, may independently hold any of its
+ * versions. Within a step, each disk is interrupted at its own point.
  *
- * <p>Only cuts while a flush or a durable write is on its way are looked at, and the one at the
- * end: what an earlier one may leave, the next of these may leave too.
+ * <p>Only the cuts during a flush or a durable write, and the cut at the end, are examined. Any
+ * state that an earlier cut can leave can also be left by the next of these.
  */
 public final class CrashPoints {
 
-  /** Told of each outcome of each crash point. */
+  /** Receives each outcome of each crash point. */
   @FunctionalInterface
   public interface Judge {
-    /** What the array owed its clients at that moment is {@code promised}. */
+    /**
+     * Checks one outcome. {@code promised} is what the array had guaranteed to its clients at that
+     * moment.
+     */
     void judge(List<DiskImage> disks, int[] promised) throws IOException;
   }
 
-  /** A disk with its cache: for each sector what it may hold after a power cut, the newest last. */
+  /**
+   * A disk with its cache. For each sector it lists the possible contents after a power cut, newest
+   * last.
+   */
   private static final class Cache {
     private final TreeMap<Long, List<DiskImage.Content>> sectors = new TreeMap<>();
 
     Cache copy() {
       Cache copy = new Cache();
-      copy.sectors.putAll(sectors); // lists are never changed
+      copy.sectors.putAll(sectors); // The lists are never modified.
       return copy;
     }
 
@@ -68,7 +74,9 @@ public final class CrashPoints {
   private long cuts;
 
   /**
-   * @param disks before the first entry
+   * Creates the enumerator.
+   *
+   * @param disks the disks before the first log entry
    */
   public CrashPoints(List<DiskImage> disks, Judge judge) {
     this.judge = judge;
@@ -84,9 +92,9 @@ public final class CrashPoints {
   }
 
   /**
-   * Goes through the log, and judges what may be left from one of its steps on.
+   * Replays the log and checks the possible outcomes from the given step on.
    *
-   * @param promised what is owed when all of it has ended
+   * @param promised what is guaranteed once the whole log has completed
    */
   public void judge(List<DiskLog.Entry> log, int fromStep, int[] promised) throws IOException {
     for (Map.Entry<Integer, List<DiskLog.Entry>> step : steps(log).entrySet()) {
@@ -99,11 +107,11 @@ public final class CrashPoints {
   }
 
   /**
-   * Judges what may be left when a second node was at work at the same moment: each is cut off at a
-   * point of its own.
+   * Checks the possible outcomes when two nodes were writing concurrently and each is interrupted
+   * at its own point.
    *
-   * @param one what the first did, without a flush
-   * @param other what the second did, the same
+   * @param one the operations of the first node, without a flush
+   * @param other the operations of the second node, without a flush
    */
   void judgeSideBySide(List<DiskLog.Entry> one, List<DiskLog.Entry> other, int[] promised)
       throws IOException {
@@ -114,7 +122,7 @@ public final class CrashPoints {
     }
   }
 
-  /** Everything that this may have come to, the end included. */
+  /** Returns every state that the log may have reached, including its end. */
   private static List<List<Cache>> cuts(List<Cache> before, List<DiskLog.Entry> log) {
     List<List<Cache>> cuts = new ArrayList<>();
     List<Cache> now = before;
@@ -133,7 +141,7 @@ public final class CrashPoints {
     return steps;
   }
 
-  /** For each disk where it may be in the step. */
+  /** Returns the possible states of each disk within the step. */
   private static List<List<Cache>> points(List<Cache> before, List<DiskLog.Entry> step) {
     return IntStream.range(0, before.size())
         .mapToObj(
@@ -141,12 +149,15 @@ public final class CrashPoints {
         .toList();
   }
 
-  /** Goes through the log without judging. */
+  /** Replays the log without checking outcomes. */
   void pass(List<DiskLog.Entry> log) {
     log.forEach(entry -> caches.get(entry.disk()).end(entry));
   }
 
-  /** Each disk is where it likes in the step, but not all at its end. */
+  /**
+   * Checks every combination of the disks' positions in the step, except that in which all have
+   * finished.
+   */
   private void judgeStep(List<DiskLog.Entry> step) throws IOException {
     List<List<Cache>> points = points(caches, step);
     for (List<Cache> cut : Lists.cartesianProduct(points)) {
@@ -159,7 +170,10 @@ public final class CrashPoints {
     }
   }
 
-  /** The disk with each of these on its way that makes something durable, and when all are done. */
+  /**
+   * Returns the disk's state while each entry that makes data durable is in flight, and after all
+   * entries have completed.
+   */
   private static List<Cache> points(Cache before, List<DiskLog.Entry> entries) {
     List<Cache> points = new ArrayList<>();
     Cache now = before.copy();

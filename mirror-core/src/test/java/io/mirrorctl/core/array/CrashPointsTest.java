@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** {@link CrashSearch} over all short workloads, and over planted bugs, which it has to find. */
+/** Runs {@link CrashSearch} over all short workloads, and over planted bugs, which it must find. */
 class CrashPointsTest {
 
   private static void searchAll(BitmapKind kind, int operations) throws IOException {
@@ -57,7 +57,7 @@ class CrashPointsTest {
     System.out.printf("bitmap %s, with a third disk: %s%n", kind, search.figures());
   }
 
-  /** Each power cut is in the last operation of a line. */
+  /** Each power cut occurs in the last operation of a sequence. */
   @Tag("nightly")
   @ParameterizedTest
   @EnumSource
@@ -85,7 +85,7 @@ class CrashPointsTest {
         """);
   }
 
-  /** The members know already that a disk is to replace one, and the disk does not. */
+  /** The members already record that a disk is a replacement, but that disk does not. */
   @Test
   void anArrayThatLostPowerAsAReplacementBeganStartsByItself() throws IOException {
     search(BitmapKind.CLUSTERED, "REPLACE_0");
@@ -106,7 +106,7 @@ class CrashPointsTest {
 
   // ---- planted bugs
 
-  /** Where the metadata of these small disks lies. */
+  /** Returns whether the offset is that of the superblock on these small disks. */
   private static boolean isSuperblock(long offset) {
     return offset == 4096;
   }

@@ -26,8 +26,9 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
 
 /**
- * One life of an array, by a seed: several clients and an operator work, then everything dies at
- * once at some operation of a disk, and what is left on the disks has to keep the promises.
+ * One seeded run of an array. Several clients and an operator work until everything crashes
+ * simultaneously at some disk operation, and the remaining disk contents must satisfy the
+ * guarantees.
  */
 final class CrashRun {
   private static final long DISK_BYTES = (1 << 20) + (1 << 20) + (64 << 10);
@@ -36,16 +37,18 @@ final class CrashRun {
   private static final long CHECKSUM_BYTES = 256 << 10;
   private static final int VALUES_PER_PAGE = 6;
 
-  /** Sectors around a border between read units, where all clients work. */
+  /**
+   * The first of the sectors that all clients use, which surround a boundary between read units.
+   */
   private static final int FIRST = 2048 - 48;
 
   private static final int COUNT = 96;
 
-  /** How it ends. */
+  /** The kind of crash that ends the run. */
   enum End {
-    /** Only the program dies: disks keep what they were given. */
+    /** Only the process dies, and the disks keep all writes that they received. */
     PROGRAM,
-    /** The power goes: disks lose any part of what was not flushed. */
+    /** The power fails, and the disks may lose any unflushed writes. */
     POWER
   }
 
@@ -62,7 +65,7 @@ final class CrashRun {
   private final AtomicReference<Throwable> broken = new AtomicReference<>();
   private final boolean putsBack;
 
-  /** Of one disk, once the sweep has passed since. */
+  /** An older state of one disk, available once a sweep has run since it was captured. */
   private volatile Optional<PutBack> older = Optional.empty();
 
   private volatile boolean stopping;
@@ -71,15 +74,19 @@ final class CrashRun {
   private record PutBack(int disk, SimDisk.Snapshot snapshot) {}
 
   /**
-   * @param wrapper what the array gets instead of each disk
+   * Creates a run.
+   *
+   * @param wrapper wraps each disk before the array receives it
    */
   CrashRun(long seed, End end, BitmapKind kind, UnaryOperator<BlockDevice> wrapper) {
     this(seed, end, kind, wrapper, false);
   }
 
   /**
-   * @param putsBack whether one disk is in an older state of this life when the array is started
-   *     again
+   * Creates a run.
+   *
+   * @param putsBack whether one disk is reverted to an older state of this run when the array is
+   *     restarted
    */
   CrashRun(
       long seed, End end, BitmapKind kind, UnaryOperator<BlockDevice> wrapper, boolean putsBack) {
@@ -92,13 +99,15 @@ final class CrashRun {
     this.oracle = new SectorOracle((int) ((DISK_BYTES - (1 << 20)) / 512));
   }
 
-  /** The array gets checksums as it starts, and clients also write and read whole blocks. */
+  /**
+   * Enables checksums when the array starts, and makes clients also write and read whole blocks.
+   */
   CrashRun withChecksums() {
     hasChecksums = true;
     return this;
   }
 
-  /** Throws an error that names the seed unless everything held. */
+  /** Executes the run, and throws an error that names the seed if a guarantee is violated. */
   void run() {
     try {
       live();
@@ -120,7 +129,7 @@ final class CrashRun {
     return ArrayOptions.DEFAULT.withForce(true).withRun(true);
   }
 
-  // ---- life
+  // ---- before the crash
 
   private void live() throws Exception {
     int members = 2 + random.nextInt(2);
@@ -146,7 +155,7 @@ final class CrashRun {
     disks.forEach(disk -> disk.hook(_ -> countDown()));
     List<SimDisk> handles = List.copyOf(disks);
     Thread death = start(this::die);
-    boolean early = random.nextInt(8) == 0; // while it is being assembled
+    boolean early = random.nextInt(8) == 0; // Crash while the array is being assembled.
     if (early) {
       operationsLeft.set(1 + random.nextInt(60));
     }
@@ -186,7 +195,7 @@ final class CrashRun {
     try {
       mirror.close();
     } catch (IOException e) {
-      // the disks are dead
+      // The disks have crashed.
     }
     ChecksumBench.assertNoneWasCounted(mirror.array());
     if (broken.get() != null) {
@@ -215,7 +224,10 @@ final class CrashRun {
         });
   }
 
-  /** Before every operation of a disk. From the fatal one on none goes on until all are dead. */
+  /**
+   * Called before every disk operation. From the fatal operation on, none proceeds until all disks
+   * have crashed.
+   */
   private void countDown() {
     if (operationsLeft.getAndDecrement() <= 1) {
       dying.countDown();
@@ -240,7 +252,8 @@ final class CrashRun {
         useBlock(mirror, number, random);
         continue;
       }
-      // a stripe has one sector of each client: neighbours in a chunk are others'
+      // A stripe has one sector of each client, so neighbouring sectors in a chunk belong to other
+      // clients.
       int first = FIRST + random.nextInt(COUNT / CLIENTS) * CLIENTS;
       switch (random.nextInt(12)) {
         case 0 -> {
@@ -261,7 +274,9 @@ final class CrashRun {
     }
   }
 
-  /** Writes one of its own at the array's start, or reads anybody's. */
+  /**
+   * Writes one of the client's own blocks at the start of the array, or reads any client's block.
+   */
   private void useBlock(LocalMirror mirror, int client, Random random) throws IOException {
     boolean writes = random.nextBoolean();
     int first = 8 * (random.nextInt(3) * CLIENTS + (writes ? client : random.nextInt(CLIENTS)));
@@ -276,7 +291,7 @@ final class CrashRun {
     }
   }
 
-  /** Begins reads and writes with a thread or without one. */
+  /** Returns a device that randomly starts reads and writes with or without a thread. */
   private static BlockDevice device(LocalMirror mirror, Random random) {
     return random.nextBoolean() ? new StartingDevice(mirror.device()) : mirror.device();
   }
@@ -339,7 +354,7 @@ final class CrashRun {
     }
   }
 
-  // ---- death
+  // ---- the crash
 
   private void die() throws InterruptedException {
     dying.await();
@@ -356,9 +371,12 @@ final class CrashRun {
     disks.replaceAll(SimDisk::reopen);
   }
 
-  // ---- what is left
+  // ---- after the crash
 
-  /** Only while another disk is in sync: else nothing could save what was written. */
+  /**
+   * Reverts a disk to an older state, but only if another disk is in sync. Otherwise the writes
+   * could not be saved.
+   */
   private void putBack(PutBack older) throws IOException {
     SimDisk disk = disks.get(older.disk());
     List<SimDisk> inSync = inSync();
@@ -377,7 +395,7 @@ final class CrashRun {
     disks.set(older.disk(), disk.reopen());
   }
 
-  /** The disks that are as new and whole as any. */
+  /** Returns the disks that are the most recent and complete. */
   private List<SimDisk> inSync() throws IOException {
     long newest = 0;
     for (SimDisk disk : disks) {

@@ -10,7 +10,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.function.UnaryOperator;
 
-/** Lets arrays live through workloads and judges what any power cut leaves of them. */
+/** Runs workloads on arrays and checks the outcome of every possible power cut. */
 final class CrashSearch {
   private final List<DiskImage> created;
   private final UnaryOperator<BlockDevice> planted;
@@ -19,7 +19,9 @@ final class CrashSearch {
   private long cuts;
 
   /**
-   * @param planted what the array gets instead of each disk
+   * Creates a search.
+   *
+   * @param planted wraps each disk before the array receives it
    */
   CrashSearch(BitmapKind kind, UnaryOperator<BlockDevice> planted) throws IOException {
     List<SimDisk> disks = new ArrayList<>(CrashBench.create(kind, 2));
@@ -29,15 +31,15 @@ final class CrashSearch {
     this.powerBack = new PowerBack(kind);
   }
 
-  /** All workloads of so many operations that need no new disk. */
+  /** Returns all workloads with the given number of operations that need no new disk. */
   static List<List<CrashWorkload.Operation>> workloads(int operations) {
     return Lists.cartesianProduct(
         Collections.nCopies(operations, List.copyOf(CrashWorkload.Operation.COMMON)));
   }
 
   /**
-   * Judges every power cut from the beginning of the last operation on: the ones before it are
-   * those of a shorter workload. Throws an error that names the workload unless everything held.
+   * Checks every power cut from the start of the last operation on; earlier cuts belong to a
+   * shorter workload. Throws an error that names the workload if a guarantee is violated.
    */
   void judge(List<CrashWorkload.Operation> operations) {
     try {

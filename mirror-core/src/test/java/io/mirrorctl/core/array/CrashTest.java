@@ -16,7 +16,9 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** {@link CrashRun} for many seeds, and for arrays with a planted bug, which it has to notice. */
+/**
+ * Runs {@link CrashRun} for many seeds, and for arrays with a planted bug, which it must detect.
+ */
 @ExtendWith(Silent.class)
 class CrashTest {
   private static final long DATA_START = 1 << 20;
@@ -41,7 +43,7 @@ class CrashTest {
     runAll(Seeds.of(150), end);
   }
 
-  /** I13 and I14, beside clients' threads. */
+  /** I13 and I14, with concurrent client threads. */
   @ParameterizedTest
   @EnumSource
   void noGoodDataAreCalledWrongBeforeOrAfterACrash(CrashRun.End end) {
@@ -114,7 +116,9 @@ class CrashTest {
         .isPresent();
   }
 
-  /** By a read from the older disk, if one comes before the disks are compared. */
+  /**
+   * The bug is detected by a read from the older disk, if one occurs before the disks are compared.
+   */
   @Tag("slow")
   @ParameterizedTest
   @EnumSource

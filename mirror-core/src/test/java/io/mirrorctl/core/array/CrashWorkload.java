@@ -15,10 +15,10 @@ import java.util.List;
 import java.util.Set;
 import java.util.function.UnaryOperator;
 
-/** What clients and an operator do to an array on a {@link CrashBench}, one thing after another. */
+/** A sequence of client and operator actions on an array of a {@link CrashBench}. */
 final class CrashWorkload {
 
-  /** One thing. */
+  /** One action. */
   enum Operation {
     WRITE_0,
     WRITE_1,
@@ -30,26 +30,29 @@ final class CrashWorkload {
     FAIL_0,
     FAIL_1,
     READD,
-    /** Nobody does anything: members are filled and bits cleared. */
+    /** The array is idle, so members are rebuilt and bits are cleared. */
     REST,
     /** The array is stopped and assembled again. */
     STOP,
     ADD,
     REPLACE_0,
     REPLACE_1,
-    /** To three members. */
+    /** The array grows to three members. */
     GROW,
-    /** What the sectors hold is changed. */
+    /** The contents of the sectors are updated. */
     UPDATE_0;
 
-    /** Those that need no new disk. */
+    /** The operations that need no new disk. */
     static final Set<Operation> COMMON = Sets.immutableEnumSet(EnumSet.range(WRITE_0, STOP));
   }
 
-  /** At hand, and no member at first. */
+  /** A disk that is available but initially not a member. */
   static final String NEW_DISK = "disk2";
 
-  /** The sectors of a chunk that are written: two, so that one can be there without the other. */
+  /**
+   * The first of the written sectors in a chunk. There are two, so that one can persist without the
+   * other.
+   */
   private static final int FIRST = 3;
 
   private static final int COUNT = 2;
@@ -74,7 +77,7 @@ final class CrashWorkload {
     }
   }
 
-  /** Returns whether the array let all of it happen. */
+  /** Runs the operations and returns whether the array accepted all of them. */
   boolean run(List<Operation> operations) throws IOException {
     start();
     for (Operation operation : operations) {
@@ -96,7 +99,7 @@ final class CrashWorkload {
     array = CrashBench.assemble(members, failed != null, log);
   }
 
-  /** Also those that are no members any more: their devices were closed when they left. */
+  /** Reopens all disks, including former members, whose devices were closed when they left. */
   private void reopen() throws IOException {
     for (SimDisk disk : disks) {
       disk.close();
@@ -144,7 +147,7 @@ final class CrashWorkload {
       }
       case ADD -> {
         array.members().add(disk(2), false);
-        failed = null; // the new one has its place
+        failed = null; // The new disk has replaced it.
       }
       case REPLACE_0 -> array.members().replace("disk0", disk(2), false);
       case REPLACE_1 -> array.members().replace("disk1", disk(2), false);
@@ -190,9 +193,9 @@ final class CrashWorkload {
   }
 
   /**
-   * Judges every power cut since the last operation began.
+   * Checks every power cut since the last operation began.
    *
-   * @return how many
+   * @return the number checked
    */
   long judge(PowerBack powerBack) throws IOException {
     CrashPoints points =

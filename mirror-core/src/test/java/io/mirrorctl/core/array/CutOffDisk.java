@@ -9,14 +9,17 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
 
-/** A node's way to a disk on which a given operation is its last, and lands in part or not. */
+/**
+ * A node's path to a disk that is cut at a given operation, which takes effect partially or not at
+ * all.
+ */
 final class CutOffDisk extends ForwardingDevice {
 
   /**
-   * Where a node's way to a disk ends.
+   * The point at which a node's path to a disk is cut.
    *
-   * @param operations changes and flushes that are done
-   * @param landing the sector of the next one that is done, else -1
+   * @param operations the number of writes and flushes that complete
+   * @param landing the sector of the next operation that is written, or -1
    */
   record End(int operations, int landing) {
     static final End NEVER = new End(Integer.MAX_VALUE, -1);
@@ -27,7 +30,9 @@ final class CutOffDisk extends ForwardingDevice {
   private int operations;
 
   /**
-   * @param reached called at each operation that is not done
+   * Creates the path.
+   *
+   * @param reached called for each operation that is not executed
    */
   CutOffDisk(BlockDevice disk, End end, Runnable reached) {
     super(disk);
@@ -35,7 +40,7 @@ final class CutOffDisk extends ForwardingDevice {
     this.reached = reached;
   }
 
-  /** Whether nothing more gets through. */
+  /** Returns whether the path has been cut. */
   boolean isAtEnd() {
     return operations >= end.operations();
   }

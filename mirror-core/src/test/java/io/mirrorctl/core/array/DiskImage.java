@@ -10,14 +10,14 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * What is on a disk.
+ * The contents of a disk.
  *
- * @param sectors by number; those that are missing are zero
+ * @param sectors the sectors by number; missing sectors are zero
  */
 public record DiskImage(Map<Long, Content> sectors) {
   static final int SECTOR = 512;
 
-  /** Of one sector. */
+  /** The contents of one sector. */
   public static final class Content {
     static final Content ZERO = of(new byte[SECTOR], 0);
 
@@ -61,7 +61,7 @@ public record DiskImage(Map<Long, Content> sectors) {
     return new DiskImage(changed);
   }
 
-  /** Equal for equal disks. */
+  /** Returns a hash that is equal for identical disks. */
   public HashCode fingerprint() {
     List<HashCode> all = new ArrayList<>();
     all.add(Content.ZERO.hash);
@@ -78,7 +78,7 @@ public record DiskImage(Map<Long, Content> sectors) {
     return Hashing.combineUnordered(all);
   }
 
-  /** A disk that holds this durably. */
+  /** Returns a disk that durably holds these contents. */
   public SimDisk disk(String name, long sizeBytes) {
     SimDisk disk = new SimDisk(name, sizeBytes);
     sectors.forEach((sector, content) -> disk.corrupt(sector * SECTOR, content.bytes));

@@ -16,24 +16,25 @@ import java.util.concurrent.Executor;
 import java.util.function.Supplier;
 
 /**
- * What an array that one thread uses has done to its disks, and what had to be done before what:
- * operations of one step go to all members side by side, each step begins when the one before has
- * ended everywhere.
+ * A log of the disk operations of a single-threaded array, with their ordering. The operations of
+ * one step go to all members concurrently, and each step begins when the previous step has
+ * completed on all members.
  *
- * <p>To know that, it is also where the array's I/O runs. {@link Legs} sends the members' parts of
- * an operation here, but does that of the first member itself: what comes from the same call.
+ * <p>To determine the steps, the log is also the executor of the array's I/O. {@link Legs} submits
+ * the members' parts of an operation here, but executes the first member's part itself; that part
+ * is recognized by its call stack.
  */
 public final class DiskLog implements Executor {
   private static final StackWalker STACK = StackWalker.getInstance();
 
   /**
-   * A change or a flush.
+   * A write or a flush.
    *
-   * @param node who did it
-   * @param sector the first that it changes
-   * @param contents of all that it changes; empty for a flush
-   * @param durable whether it is on the medium when it ends; also of a flush
-   * @param promised what the array owed its clients when it began
+   * @param node the node that issued it
+   * @param sector the first sector that it modifies
+   * @param contents the contents of all modified sectors; empty for a flush
+   * @param durable whether it is on the medium when it completes; also true for a flush
+   * @param promised what the array had guaranteed to its clients when it began
    */
   public record Entry(
       int node,
@@ -52,13 +53,13 @@ public final class DiskLog implements Executor {
   private final List<Entry> entries = new ArrayList<>();
   private int step;
 
-  /** Who asked for the operation that goes to several members; empty if none does. */
+  /** The call stack of the current multi-member operation; empty if there is none. */
   private String asker = "";
 
-  /** Whether a member's part of it is being done by this executor. */
+  /** Whether this executor is running a member's part of that operation. */
   private boolean aside;
 
-  /** Whether the first member has its part. */
+  /** Whether the first member has received its part. */
   private boolean firstServed;
 
   public DiskLog(Supplier<int[]> promises) {
@@ -69,7 +70,7 @@ public final class DiskLog implements Executor {
     return List.copyOf(entries);
   }
 
-  /** The step that is under way or was the last. */
+  /** Returns the current or most recent step. */
   int step() {
     return step;
   }
@@ -94,7 +95,7 @@ public final class DiskLog implements Executor {
     }
   }
 
-  /** The calls that led to {@code Legs.run}; empty outside. */
+  /** Returns the calls that led to {@code Legs.run}; empty outside that method. */
   private static String asker() {
     return STACK.walk(frames ->
         frames
@@ -130,7 +131,7 @@ public final class DiskLog implements Executor {
             ImmutableIntArray.copyOf(promises.get())));
   }
 
-  /** The disk for a node, with all that is done to it in this log. */
+  /** Returns a node's view of a disk, which records all its operations in this log. */
   public BlockDevice logged(int node, int number, BlockDevice disk) {
     return new ForwardingDevice(disk) {
       @Override

@@ -31,15 +31,16 @@ import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 
 /**
- * Several nodes in one process that share the disks of one array, and the simplest cluster that
- * keeps what {@link ClusterPort} and {@link ArrayControl} promise each other: calls instead of
- * messages, two fair locks, and a death that others learn of when the test buries the dead.
+ * A minimal in-process cluster of nodes that share the disks of one array. It is the simplest
+ * implementation of the contract between {@link ClusterPort} and {@link ArrayControl}: it uses
+ * calls instead of messages and two fair locks, and other nodes learn of a death when the test
+ * buries the dead node.
  *
- * <p>Windows are announced wider than asked, as a real cluster may: by granules to those who hear
- * of them, and whole to those who come in later.
+ * <p>Windows are announced wider than requested, as a real cluster may do: rounded to granules for
+ * the nodes that receive the announcement, and in full for nodes that join later.
  */
 public final class DiskSharers implements AutoCloseable {
-  /** Called at each step of a change, on the sender's thread; may let it die. */
+  /** Called on the sender's thread at each step of a change; may kill the sender. */
   @FunctionalInterface
   public interface Steps {
     void at(TestNode sender, String step);
@@ -47,12 +48,15 @@ public final class DiskSharers implements AutoCloseable {
 
   public static final int SLOTS = 4;
 
-  /** Of a window, about, so that also few dirty chunks make several. */
+  /**
+   * The approximate size of a window, small enough that even a few dirty chunks need several
+   * windows.
+   */
   static final long WINDOW_SECTORS = 24;
 
   private static final long GRANULE_SECTORS = 16;
 
-  /** What a node reaches a disk through. */
+  /** The path through which a node reaches a disk. */
   @FunctionalInterface
   public interface Wire {
     BlockDevice to(SimDisk disk, int slot);
@@ -62,7 +66,7 @@ public final class DiskSharers implements AutoCloseable {
   private final Env env;
   private final Wire wire;
 
-  /** In the reach of all nodes, and no members at first. */
+  /** Disks that all nodes can reach and that are initially not members. */
   private final List<SimDisk> strangers = new CopyOnWriteArrayList<>();
 
   private final NodeLock token = new NodeLock();
@@ -71,7 +75,7 @@ public final class DiskSharers implements AutoCloseable {
   private final AtomicInteger refusals = new AtomicInteger();
   private volatile Steps steps = (_, _) -> {};
 
-  /** Whether a node that fails to use a member looks at it before it is failed for all. */
+  /** Whether a node probes a member that failed locally before it is failed for all nodes. */
   public volatile boolean looks;
 
   // guarded by this
@@ -86,14 +90,16 @@ public final class DiskSharers implements AutoCloseable {
     this(disks, Env.system(), (disk, _) -> disk);
   }
 
-  /** With disks that begin reads and writes without a thread, too. */
+  /** Returns a cluster whose disks can also start reads and writes without a thread. */
   public static DiskSharers starting(List<SimDisk> disks) {
     return new DiskSharers(
         disks, Env.system(), (disk, _) -> new StartingDisk(disk, Env.system().io()));
   }
 
   /**
-   * @param env of all nodes
+   * Creates a cluster.
+   *
+   * @param env the environment of all nodes
    */
   public DiskSharers(List<SimDisk> disks, Env env, Wire wire) {
     this.disks = disks;
@@ -125,7 +131,7 @@ public final class DiskSharers implements AutoCloseable {
     return resyncsBegun.get();
   }
 
-  /** A node has refused a disk that was to come in. */
+  /** Records that a node has refused an incoming disk. */
   void refused() {
     refusals.incrementAndGet();
   }
@@ -140,14 +146,14 @@ public final class DiskSharers implements AutoCloseable {
 
   // ---- joining and leaving
 
-  /** A node that also copies what is to be copied. */
+  /** Adds a node that also performs resyncs and rebuilds. */
   public TestNode join() throws Exception {
     TestNode node = joinIdle();
     node.startSync();
     return node;
   }
 
-  /** A node that leaves copying to others. */
+  /** Adds a node that leaves copying to other nodes. */
   public TestNode joinIdle() throws Exception {
     List<SimDisk> present = members();
     TestNode node;
@@ -190,7 +196,7 @@ public final class DiskSharers implements AutoCloseable {
     throw new IllegalStateException("no slot is free: " + taken);
   }
 
-  /** A clean leave; bits that are left are taken over by who stays. */
+  /** Makes a node leave cleanly. The remaining nodes take over any bits that it leaves set. */
   public void leave(TestNode node) throws IOException {
     node.leaving = true;
     node.close();
@@ -212,7 +218,7 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  // ---- what the port asks
+  // ---- methods for the port
 
   synchronized Set<Integer> otherSlots(TestNode node) {
     Set<Integer> others = new TreeSet<>(view.keySet());
@@ -250,7 +256,7 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  /** Runs it with the token. */
+  /** Runs the work while holding the token. */
   void exclusively(TestNode node, ClusterPort.Work work) throws IOException {
     NodeLock.Ticket ticket;
     try {
@@ -268,7 +274,7 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  /** Whether this node reaches the disk; it is attached there if need be. */
+  /** Returns whether the node can reach the disk, and attaches the disk there if necessary. */
   boolean finds(TestNode node, ClusterPort.Incoming incoming) throws IOException {
     if (node.isDead() || node.control().reach(incoming.number(), incoming.device())) {
       return true;
@@ -284,18 +290,18 @@ public final class DiskSharers implements AutoCloseable {
     return true;
   }
 
-  /** A disk that all nodes can find. */
+  /** Makes a disk discoverable by all nodes. */
   public SimDisk bring(SimDisk disk) {
     strangers.add(disk);
     return disk;
   }
 
-  /** Not any more. */
+  /** Makes a disk undiscoverable again. */
   public void hide(SimDisk disk) {
     strangers.remove(disk);
   }
 
-  /** Of the disks at hand those that a node has to open. */
+  /** Returns the available disks that a node must open. */
   private List<SimDisk> members() throws IOException {
     List<SimDisk> members = new ArrayList<>(disks);
     for (SimDisk disk : strangers) {
@@ -307,7 +313,7 @@ public final class DiskSharers implements AutoCloseable {
     return members;
   }
 
-  /** The sender may die there. */
+  /** Reports a step of a change, at which the sender may die. */
   void step(TestNode sender, String step) throws IOException {
     steps.at(sender, step);
     if (sender.isDead()) {
@@ -315,7 +321,7 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  /** Who takes part in the change of one that is dead. */
+  /** Records the nodes whose I/O was held for the change of a node that has died. */
   synchronized void diedHolding(TestNode sender, Set<TestNode> held) {
     heldByDead.put(sender, held);
   }
@@ -363,13 +369,13 @@ public final class DiskSharers implements AutoCloseable {
     resync.look();
   }
 
-  /** Dies and is buried. */
+  /** Kills a node and recovers from its death. */
   public void kill(TestNode node) throws IOException {
     node.die("killed");
     bury(node);
   }
 
-  /** Its lease is surely over: nothing of it is on its way to a disk any more. */
+  /** Treats a node's lease as expired, so that none of its requests is still in flight. */
   void notice(TestNode dead) {
     Awaitility.await()
         .atMost(GiveUp.AFTER)
@@ -383,7 +389,10 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  /** What survivors do when a node is gone: put in order what it began, and take its slot over. */
+  /**
+   * Does what the survivors do when a node is dead: recovers its unfinished change and takes over
+   * its slot.
+   */
   public void bury(TestNode dead) throws IOException {
     notice(dead);
     Awaitility.await()
@@ -404,7 +413,7 @@ public final class DiskSharers implements AutoCloseable {
     try {
       dead.close();
     } catch (IOException e) {
-      // it is dead
+      // The node is dead.
     }
   }
 
@@ -443,7 +452,7 @@ public final class DiskSharers implements AutoCloseable {
     survivors.forEach(node -> node.control().resume());
   }
 
-  /** Tries again what nobody could take over when its node was buried. */
+  /** Retries the takeovers that no node could complete when the dead node was buried. */
   void adoptWhatIsLeft() throws IOException {
     Set<Integer> left;
     synchronized (this) {
@@ -454,7 +463,10 @@ public final class DiskSharers implements AutoCloseable {
     }
   }
 
-  /** Under the token, as nobody else may change anything then; who died with it is buried first. */
+  /**
+   * Takes over a slot under the token, which excludes other changes. A node that died holding the
+   * token is buried first.
+   */
   private void adopt(int slot) throws IOException {
     for (TestNode node : nodes()) {
       if (node.isDead() || !waitsForTakeover(slot)) {
@@ -476,7 +488,7 @@ public final class DiskSharers implements AutoCloseable {
       } catch (InterruptedException e) {
         throw new AssertionError(e);
       } catch (IOException e) {
-        // dead by now, or it has failed the member that it could not read: somebody tries again
+        // The node has died or has failed the member that it could not read. Some node tries again.
       }
     }
   }
@@ -507,7 +519,7 @@ public final class DiskSharers implements AutoCloseable {
     all.forEach(node -> node.control().suspend(slot, List.of()));
   }
 
-  // ---- what is on the disks
+  // ---- disk contents
 
   public SlotImage slot(int disk, int slot) throws IOException {
     Candidate candidate = Candidate.read(disks.get(disk));

@@ -13,7 +13,10 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** A planted bug: while a member is being filled, all others are told that no bit is set. */
+/**
+ * A planted bug: while a member is being rebuilt, the bitmap written to all other members has no
+ * bit set.
+ */
 final class EarlyClearing extends ForwardingDevice {
   private static final long SUPERBLOCK = Superblock.SUPER_OFFSET * 512;
   private static final long SLOT = SUPERBLOCK + 4096;
@@ -21,7 +24,9 @@ final class EarlyClearing extends ForwardingDevice {
   private final AtomicBoolean filling;
 
   /**
-   * @param filling of all members together
+   * Wraps a disk.
+   *
+   * @param filling the rebuild flag that all members share
    */
   EarlyClearing(BlockDevice disk, AtomicBoolean filling) {
     super(disk);

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** One member fails at every operation it is ever asked for, one after the other. */
+/** Injects a fault into one member at each of its operations in turn. */
 class EveryOperationFaultTest {
   private static final ArrayOptions OPTIONS = ArrayOptions.DEFAULT.withRun(true).withForce(true);
 
@@ -60,7 +60,7 @@ class EveryOperationFaultTest {
     assertThat(operation).as("operations of one member").isGreaterThan(15);
   }
 
-  /** Whether the workload was so long that the fault was met. */
+  /** Runs the workload and returns whether it was long enough to hit the fault. */
   private static boolean run(
       int operation, IoFailure failure, int times, BitmapKind kind, int target) throws Exception {
     List<SimDisk> disks = ArrayRig.smallDisks(2);
@@ -87,7 +87,7 @@ class EveryOperationFaultTest {
     return hit;
   }
 
-  /** Only assembly may fail, if the member cannot even be looked at. */
+  /** Runs the workload. Only assembly may fail, if the member cannot even be read. */
   private static void work(List<SimDisk> disks, int target, SectorOracle oracle, Random ways)
       throws IOException {
     LocalMirror mirror;
@@ -119,7 +119,7 @@ class EveryOperationFaultTest {
     }
   }
 
-  /** Begins reads and writes with a thread or without one. */
+  /** Returns a device that randomly starts reads and writes with or without a thread. */
   private static BlockDevice device(LocalMirror mirror, Random ways) {
     return ways.nextBoolean() ? new StartingDevice(mirror.device()) : mirror.device();
   }

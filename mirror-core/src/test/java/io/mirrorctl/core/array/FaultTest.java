@@ -38,7 +38,10 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 
-/** Errors of members: who notices, who is failed, what is promised afterwards. */
+/**
+ * Tests member errors: how they are detected, which member is failed, and what is guaranteed
+ * afterwards.
+ */
 class FaultTest {
   private static final int MIB = 1 << 20;
   private static final SectorRange SUPERBLOCK = SectorRange.ofLength(8, 8);
@@ -101,7 +104,10 @@ class FaultTest {
     }
   }
 
-  /** What goes out again was worked out once: the first try may be on a member already. */
+  /**
+   * A retry sends the data that was computed once, because the first attempt may already have
+   * reached a member.
+   */
   @Test
   void anUpdateIsWorkedOutOnceWhateverMembersDo() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -498,7 +504,7 @@ class FaultTest {
           .isInstanceOf(IOException.class);
       disks.forEach(disk -> disk.programDies(new Random(1)));
     } catch (IOException e) {
-      // the program has died
+      // The process has died.
     }
     List<SimDisk> after = reopen(disks);
     after.forEach(SimDisk::heal);

@@ -9,14 +9,16 @@ import java.util.EnumSet;
 import java.util.Set;
 import java.util.function.LongPredicate;
 
-/** A planted bug: some flushes are answered and not done. */
+/** A planted bug: some flushes are acknowledged but not performed. */
 public final class LazyDisk extends ForwardingDevice {
   private final boolean flushes;
   private final LongPredicate durable;
 
   /**
-   * @param flushes whether {@link #flush} is done
-   * @param durable at which offsets writes that are to be durable are
+   * Wraps a disk.
+   *
+   * @param flushes whether {@link #flush} is performed
+   * @param durable the offsets at which durable writes really are durable
    */
   public LazyDisk(BlockDevice disk, boolean flushes, LongPredicate durable) {
     super(disk);

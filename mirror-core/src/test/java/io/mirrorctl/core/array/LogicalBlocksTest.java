@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Arrays whose superblocks record the size of the array's own blocks, as Linux does by now. */
+/** Tests arrays whose superblocks record the array's logical block size, as current Linux does. */
 class LogicalBlocksTest {
 
   private static List<SimDisk> arrayOf(int logicalBlockSize) throws IOException {

@@ -59,7 +59,7 @@ class MirrorArrayTest {
     }
   }
 
-  /** As mdadm's test 05r1-re-add. */
+  /** Corresponds to mdadm's test 05r1-re-add. */
   @Test
   void aFailedMemberIsReaddedByBitmapAndOnlyDirtyChunksAreCopied() throws Exception {
     List<SimDisk> disks = disks(2);

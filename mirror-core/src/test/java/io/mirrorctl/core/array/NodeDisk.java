@@ -23,8 +23,8 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One node's way to a disk that others use too. It can break while theirs hold, be watched or
- * stopped at any operation, and ends with the node's lease.
+ * One node's path to a shared disk. It can break while the other nodes' paths work, can be observed
+ * or stopped at any operation, and ends with the node's lease.
  */
 public final class NodeDisk implements VolatileDevice {
   private volatile BlockDevice leased;
@@ -39,7 +39,10 @@ public final class NodeDisk implements VolatileDevice {
   private volatile @Nullable Admission admission;
 
   /**
-   * @param disk requests can also be started here if it is a {@link StartingDisk}
+   * Creates a path.
+   *
+   * @param disk the disk; if it is a {@link StartingDisk}, requests can also be started without a
+   *     thread
    * @param inFlight counts the node's operations on all disks
    */
   public NodeDisk(BlockDevice disk, TestLease lease, AtomicInteger inFlight) {
@@ -50,7 +53,7 @@ public final class NodeDisk implements VolatileDevice {
     this.sizeBytes = disk.sizeBytes();
   }
 
-  /** It is behind a network, that this node can lose alone. */
+  /** Marks the disk as remote, so that this node alone can lose its connection. */
   public NodeDisk remote() {
     remote = true;
     return this;
@@ -80,17 +83,19 @@ public final class NodeDisk implements VolatileDevice {
     admission = next;
   }
 
-  /** This node comes to another disk from now on, and does not notice. */
+  /** Redirects this path to another disk without the node noticing. */
   public void leadsTo(BlockDevice disk) {
     leased = new LeasedDevice(disk, lease);
   }
 
-  /** A new connection of this node leads there; throws if it must not be used. */
+  /**
+   * Simulates a reconnect that reaches the given disk, and throws if that disk must not be used.
+   */
   public void meets(SimDisk found) throws IOException {
     Objects.requireNonNull(admission, "the array asks for no proof").check(found);
   }
 
-  /** This node sees so much of it. */
+  /** Sets the disk size that this node sees. */
   public void shows(long bytes) {
     sizeBytes = bytes;
   }
@@ -99,7 +104,7 @@ public final class NodeDisk implements VolatileDevice {
     broken = failure;
   }
 
-  /** Whether it was broken. */
+  /** Repairs the path and returns whether it was broken. */
   public boolean heals() {
     boolean was = broken != null;
     broken = null;
@@ -113,7 +118,7 @@ public final class NodeDisk implements VolatileDevice {
     }
   }
 
-  /** Called before every operation, which has not yet asked for the lease. */
+  /** Sets a hook that is called before every operation, before the lease is checked. */
   public void hook(SimDisk.Hook next) {
     hook = next;
   }
@@ -214,7 +219,7 @@ public final class NodeDisk implements VolatileDevice {
     return leased.extents(offset, length);
   }
 
-  /** The disk is the cluster's. */
+  /** Does nothing to the disk, which belongs to the cluster. */
   @Override
   public void close() {}
 }

@@ -24,9 +24,9 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * Takes disks into use as a user does after a power cut, with all members and with one of them
- * missing, and sees that every promise is kept. Disks that it has seen together it does not look at
- * again, and each goes on alone only once.
+ * Assembles disks as a user would after a power cut, with all members and with one missing, and
+ * verifies every guarantee. A combination of disks is checked only once, and each disk runs alone
+ * only once.
  */
 final class PowerBack {
   private final BitmapKind kind;
@@ -38,18 +38,20 @@ final class PowerBack {
     this.kind = kind;
   }
 
-  /** How many it was shown. */
+  /** Returns the number of outcomes presented. */
   long outcomes() {
     return outcomes;
   }
 
-  /** How many of them were different. */
+  /** Returns the number of distinct outcomes. */
   long different() {
     return seen.size();
   }
 
   /**
-   * @param promised the versions that have to be there
+   * Checks one outcome.
+   *
+   * @param promised the versions that must be present
    * @param whole whether no member was ever failed
    */
   void check(List<DiskImage> images, SectorOracle oracle, int[] promised, boolean whole)
@@ -77,7 +79,7 @@ final class PowerBack {
             .filter(AssemblyPlan.Placed::isInSync)
             .map(place -> place.candidate().disk())
             .toList();
-    if (whole && disks.size() == 2) { // a third one may have taken a place half-way
+    if (whole && disks.size() == 2) { // A third disk may have partially replaced a member.
       assertThat(inSync).as("members in sync").hasSize(2);
     }
     MirrorArray array = CrashBench.assemble(disks, !whole, Runnable::run);
@@ -94,7 +96,7 @@ final class PowerBack {
     }
   }
 
-  /** Those that belong to an array. */
+  /** Returns the disks that belong to an array. */
   private static List<SimDisk> disks(List<DiskImage> images) throws IOException {
     List<SimDisk> disks = new ArrayList<>();
     for (int i = 0; i < images.size(); i++) {
@@ -106,7 +108,10 @@ final class PowerBack {
     return disks;
   }
 
-  /** What was read once is read for ever, and in the end all members are equal and clean. */
+  /**
+   * Recovers the array and checks that reads remain stable and that all members end up identical
+   * and clean.
+   */
   private void makeWhole(MirrorArray array, List<SimDisk> disks, byte[] data) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
       if (member.state() instanceof MemberState.Faulty) {
@@ -122,14 +127,14 @@ final class PowerBack {
             .map(ArrayStatus.MemberStatus::disk)
             .toList();
     assertThat(inSync).as("members in sync after the resync").hasSizeGreaterThanOrEqualTo(2);
-    boolean degraded = array.status().degraded(); // there may be more roles than disks
+    boolean degraded = array.status().degraded(); // There may be more roles than disks.
     array.close();
     checkClosed(
         disks.stream().filter(disk -> inSync.contains(disk.name())).map(SimDisk::reopen).toList(),
         !degraded);
   }
 
-  /** A disk whose place another one has, or that never had one, is let go of. */
+  /** Re-adds a disk, or removes it if it has been replaced or never had a role. */
   private static void takeBack(MirrorArray array, String disk) throws IOException {
     boolean isBack = false;
     if (isAnyRoleVacant(array)) {
@@ -175,7 +180,7 @@ final class PowerBack {
     }
   }
 
-  /** One member goes on alone for a while, then the others come back. */
+  /** Runs one member alone for a while, and then brings the other members back. */
   private void withOnly(int disk, List<DiskImage> images, SectorOracle oracle, int[] promised)
       throws IOException {
     List<SimDisk> disks = disks(images);

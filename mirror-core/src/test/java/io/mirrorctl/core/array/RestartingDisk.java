@@ -16,8 +16,8 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A simulated disk behind a server that can be restarted, and then loses what was not flushed, or
- * serves another disk.
+ * A simulated disk behind a server that can be restarted, and then loses unflushed writes or serves
+ * another disk.
  */
 public final class RestartingDisk implements VolatileDevice {
   private final String name;
@@ -31,7 +31,7 @@ public final class RestartingDisk implements VolatileDevice {
     this.disk = disk;
   }
 
-  /** The server comes back with this disk. */
+  /** Restarts the server with the given disk. */
   public void serves(SimDisk next) {
     Admission by;
     synchronized (this) {
@@ -65,7 +65,7 @@ public final class RestartingDisk implements VolatileDevice {
     return refusal == null;
   }
 
-  /** The server comes back without anything that was not flushed. */
+  /** Restarts the server, which loses all unflushed writes. */
   public synchronized void restart() {
     disk.powerCut(new AllLost());
     disk = disk.reopen();
@@ -104,7 +104,7 @@ public final class RestartingDisk implements VolatileDevice {
     void on(SimDisk disk) throws IOException;
   }
 
-  /** What the server was doing when it was restarted is lost. */
+  /** Executes a call. A request that is in progress during a restart is lost. */
   private void ask(Call call) throws IOException {
     SimDisk asked = served();
     try {

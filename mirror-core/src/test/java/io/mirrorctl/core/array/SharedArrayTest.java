@@ -36,11 +36,14 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** An array that several nodes use, all of them well. */
+/** Tests an array that several healthy nodes use. */
 @ExtendWith(Silent.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedArrayTest {
-  /** Who shares an array does not finish them, and writes: an old one must not come back later. */
+  /**
+   * Nodes that share an array write without finishing earlier atomic writes, so an old atomic write
+   * must not be replayed later.
+   */
   @Test
   void theSuperblocksNoLongerSayThatAtomicWritesAreKept() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -137,7 +140,7 @@ class SharedArrayTest {
     }
   }
 
-  /** R3: nobody reads the failed member when the write that lost it has returned. */
+  /** R3: no node reads the failed member after the write that failed it has returned. */
   @Test
   void aReadNeverGoesBackWhenAMemberFails() throws Exception {
     for (int round = 0; round < 20; round++) {
@@ -175,7 +178,7 @@ class SharedArrayTest {
     }
   }
 
-  /** R11: each of two nodes loses another member, and none is left. */
+  /** R11: each of two nodes loses a different member, and none is left. */
   @Test
   void whenTwoNodesLoseDifferentMembersOneStays() throws Exception {
     for (int round = 0; round < 30; round++) {
@@ -253,7 +256,7 @@ class SharedArrayTest {
     }
   }
 
-  /** R19: what its bitmap said when it was left behind means nothing. */
+  /** R19: the bitmap that a member had when it was excluded is meaningless. */
   @Test
   void aMemberThatComesBackHasTheSlotsOfAllNodes() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -398,7 +401,9 @@ class SharedArrayTest {
     assertThat(cluster.superblock(1).resyncOffset()).isEqualTo(offset);
   }
 
-  /** R20: between the last leaver's word and its leaving another may come. */
+  /**
+   * R20: another node may join between the last node's final superblock update and its departure.
+   */
   @Test
   void whoComesBesideTheLastLeaverSetsResyncOffsetBack() throws Exception {
     List<SimDisk> disks = clustered(2);

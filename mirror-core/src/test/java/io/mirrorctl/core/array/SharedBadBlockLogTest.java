@@ -29,7 +29,7 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** What is written to the bad-block logs of members, and what is not. */
+/** Tests what is and is not written to the bad-block logs of members. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedBadBlockLogTest {
   @Test
@@ -130,7 +130,7 @@ class SharedBadBlockLogTest {
     }
   }
 
-  /** The power may go before the superblock is there, which tells of the new one. */
+  /** The power may fail before the superblock that points to the new log is written. */
   @Test
   void theLogBeforeStaysWhole() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -152,7 +152,10 @@ class SharedBadBlockLogTest {
     }
   }
 
-  /** Or it would be bad on the one that is left, which has what was there before. */
+  /**
+   * Otherwise the range would be marked bad on the remaining member, which still has the earlier
+   * data.
+   */
   @Test
   void whatTheOthersLostInTheSameChangeIsNotLogged() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -175,7 +178,7 @@ class SharedBadBlockLogTest {
     }
   }
 
-  /** A node that was given up may write late what it had on its way. */
+  /** The in-flight writes of a node that was declared dead may arrive late. */
   @Test
   void whatCameLateOverALogIsWrittenAnewWithTheSuperblocks() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -227,7 +230,7 @@ class SharedBadBlockLogTest {
     }
   }
 
-  /** Without a cluster it is the log that Linux keeps: what is written there is good again. */
+  /** Without a cluster, the log behaves as in Linux: a sector that is written is good again. */
   @Test
   void theLogStaysWhenTheArrayLosesItsBitmapAndNoOtherOneTakesItsPlace() throws Exception {
     List<SimDisk> disks = withLogs(2);

@@ -31,7 +31,9 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Places that a member of a clustered array cannot write, which all nodes have to know. */
+/**
+ * Tests sectors that a member of a clustered array cannot write, which all nodes must know about.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedBadBlocksTest {
   static final int PIECE = 4096;
@@ -42,7 +44,7 @@ class SharedBadBlocksTest {
     return disks;
   }
 
-  /** From now on this disk takes no write there. */
+  /** Makes all further writes to the given range of this disk fail. */
   static void spoil(SimDisk disk, long offset, long length) throws IOException {
     disk.inject(SimFault.writes(ArrayRig.onDisk(disk, offset, length), IoFailure.MEDIUM));
   }
@@ -55,7 +57,7 @@ class SharedBadBlocksTest {
     return BadBlockLog.of(ArrayRig.onDisk(disk, offset, length));
   }
 
-  /** In units that reads go to this disk for, and in others. */
+  /** Covers both the read units that this disk serves and other units. */
   @Test
   void whatADiskDoesNotTakeNoNodeReadsFromIt() throws Exception {
     for (int unit = 0; unit < 6; unit++) {
@@ -127,7 +129,10 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** At each of its requests to a disk; the others go on, or the power goes everywhere. */
+  /**
+   * The writer dies at each of its disk requests in turn. Either the other nodes continue, or the
+   * power fails everywhere.
+   */
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
@@ -190,7 +195,7 @@ class SharedBadBlocksTest {
       assertThat(logged(disks.get(0)).sectors()).as("still bad").isEqualTo(2 * PIECE / 512);
       disks.get(0).heal();
       disks.get(1).heal();
-      one.write(0, 3, CHUNK); // it has seen the disk refuse, and does not try again
+      one.write(0, 3, CHUNK); // The node has seen the disk reject the write, and does not retry.
       assertThat(logged(disks.get(0)).sectors()).isEqualTo(2 * PIECE / 512);
       repair(one);
       for (SimDisk disk : disks) {
@@ -229,7 +234,8 @@ class SharedBadBlocksTest {
       assertThatThrownBy(() -> two.write(0, 3, CHUNK))
           .isInstanceOfSatisfying(
               DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.MEDIUM));
-      one.write(2 * PIECE, 4, 2 * PIECE); // bad on one of them, beside what is on the other
+      // The range is bad on one disk, next to the bad range of the other disk.
+      one.write(2 * PIECE, 4, 2 * PIECE);
       assertThat(two.read(2 * PIECE, 2 * PIECE)).isEqualTo(ArrayRig.bytes(4, 2 * PIECE));
       for (int disk = 0; disk < 2; disk++) {
         assertThat(one.state(disk)).isInstanceOf(MemberState.InSync.class);
@@ -237,7 +243,10 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** Its chunk is copied for what lies beside it; what failed once more would fail for ever. */
+  /**
+   * The chunk is copied for the sake of the adjacent sectors. If the bad range failed the copy
+   * again, it would fail forever.
+   */
   @Test
   void copyingComesToItsEndWhereNoDiskTakesTheData() throws Exception {
     for (int unit = 0; unit < 4; unit++) {
@@ -258,7 +267,10 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** Else a sector would be read from one disk alone and from another together with the next. */
+  /**
+   * Otherwise a sector would be read from one disk on its own, but from another disk when read
+   * together with the next sector.
+   */
   @Test
   void wholePiecesAreBad() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -269,7 +281,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** Of a write that two disks take in part the parts have to make a whole. */
+  /** If two disks each accept part of a write, the parts must cover the whole write. */
   @Test
   void eachOfTwoDisksMayHaveABadPlaceInOneWrite() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -286,7 +298,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** Of the disk that is left one place cannot be read: the others are saved. */
+  /** One range of the remaining disk is unreadable, and the other ranges are saved. */
   @Test
   void aNewDiskIsFilledButForWhatNobodyHasAndTheOperatorSaysWhatCountsThere() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -316,7 +328,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** It would have to be known to be bad before it holds anything. */
+  /** The range would have to be known as bad before the disk holds any data. */
   @Test
   void aDiskThatIsBeingFilledIsFailedAndOneThatIsAddedHasALogToo() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -348,7 +360,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** While a node tells of the bad place, another one loses the whole disk. */
+  /** While one node reports the bad range, another node loses the whole disk. */
   @Test
   void aDiskThatAnotherNodeLosesMeanwhileIsFailedForAll() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -378,7 +390,7 @@ class SharedBadBlocksTest {
             wait instanceof ArrayWait.Unrecorded lost && lost.disks().contains(disk.name()));
   }
 
-  /** What it had was nowhere else, and may be lost with it. */
+  /** The data was on no other disk, and may have been lost with this disk. */
   @Test
   void aWriteIsNotAcknowledgedThatOnlyALostDiskHad() throws Exception {
     List<SimDisk> disks = withLogs(3);
@@ -393,7 +405,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** A flush promises what only this disk was given. */
+  /** The flush would guarantee data that only this disk has received. */
   @Test
   void aFlushTellsThatTheOnlyDiskThatHadAPlaceMayHaveLostIt() throws Exception {
     List<SimDisk> disks = withLogs(2);
@@ -409,7 +421,7 @@ class SharedBadBlocksTest {
     }
   }
 
-  /** A place that is bad for good keeps nobody from looking at what lies beside it. */
+  /** A permanently bad range does not prevent the adjacent sectors from being checked. */
   @Test
   void aRepairComparesWhatLiesBesideABadPlace() throws Exception {
     List<SimDisk> disks = withLogs(2);

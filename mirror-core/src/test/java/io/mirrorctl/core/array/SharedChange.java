@@ -8,9 +8,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 
-/**
- * A change of what all {@link DiskSharers} know of their members, carried through by one of them.
- */
+/** A change to the member set of all {@link DiskSharers}, performed by one of the nodes. */
 final class SharedChange {
   private final DiskSharers cluster;
   private final TestNode sender;
@@ -22,7 +20,7 @@ final class SharedChange {
     this.change = change;
   }
 
-  /** Done with the token, if all agree. */
+  /** Performs the change while holding the token, if all nodes agree. */
   void run() throws IOException {
     if (!change.isDone() && agreed()) {
       change.confirm(change.suspects());
@@ -30,7 +28,10 @@ final class SharedChange {
     }
   }
 
-  /** Whether all nodes reach who comes in, and let go of who goes. */
+  /**
+   * Returns whether all nodes can reach the incoming disks and agree to remove the departing
+   * members.
+   */
   private boolean agreed() throws IOException {
     List<TestNode> asked = new ArrayList<>();
     for (ClusterPort.Incoming incoming : change.incoming()) {
@@ -43,7 +44,7 @@ final class SharedChange {
             return false;
           }
         } catch (IOException e) {
-          if (!other.isDead()) { // else its answer does not count
+          if (!other.isDead()) { // The response of a dead node does not count.
             asked.forEach(node -> node.control().withdraw());
             change.refused(other.slot(), e.getMessage());
             cluster.refused();
@@ -127,7 +128,7 @@ final class SharedChange {
     }
   }
 
-  /** Returns which members fail elsewhere. */
+  /** Holds I/O on the other nodes and returns the members that are failing there. */
   private Set<Integer> holdOthers(Set<TestNode> held, boolean again) throws IOException {
     Set<Integer> failing = change.failing();
     Set<Integer> further = new HashSet<>();
@@ -157,7 +158,7 @@ final class SharedChange {
       cluster.notice(other);
     }
     ArrayControl.Held told = other.control().hold(failing, again);
-    // to the dead all disks fail, and they say nothing
+    // All disks fail for a dead node, and it reports nothing.
     return other.isDead() ? new ArrayControl.Held(Set.of(), false) : told;
   }
 

@@ -34,11 +34,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** An array that several nodes use, of which some die. */
+/** Tests an array that several nodes use, some of which die. */
 @ExtendWith(Silent.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedCrashTest {
-  /** The node dies when its write is on all disks but this one. */
+  /** Kills the node when its write has reached all disks except the given disk. */
   private static void dieInMidWrite(
       TestNode node, List<SimDisk> disks, int without, long offset, int fill) throws Exception {
     var stop = new SharedRig.Stop(disks.get(without), node.disk(without), offset, CHUNK);
@@ -58,7 +58,10 @@ class SharedCrashTest {
     assertThat(write).isCompletedExceptionally();
   }
 
-  /** I10: also where the member that reads go to has the new data, or only that one has not. */
+  /**
+   * I10: this also holds if the member that serves reads has the new data, or is the only member
+   * without it.
+   */
   @Test
   void whatWasReadBeforeADeathIsReadAfterIt() throws Exception {
     for (int without = 0; without < 2; without++) {
@@ -132,7 +135,7 @@ class SharedCrashTest {
     }
   }
 
-  /** T3: bit 0 is taken for "none". T10: only chunk 0 is dirty, and nothing is resynced. */
+  /** T3: bit 0 is mistaken for "none". T10: only chunk 0 is dirty, and nothing is resynced. */
   @Test
   void alsoTheFirstChunkAloneIsTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -182,7 +185,7 @@ class SharedCrashTest {
     }
   }
 
-  /** R17: also when all die in a takeover. */
+  /** R17: this also holds if all nodes die during a takeover. */
   @Test
   void aTakeoverThatNobodyEndedIsDoneByTheNextNode() throws Exception {
     for (int operations = 1; operations <= 30; operations++) {
@@ -220,7 +223,7 @@ class SharedCrashTest {
       copyAll(one, pass);
       long offset = 40L * CHUNK;
       dieInMidWrite(three, disks, 1, offset, 3);
-      cluster.bury(three); // node two takes it over
+      cluster.bury(three); // Node two takes over the slot.
       assertThat(two.array().status().neededChunks()).isEqualTo(1);
       assertThat(pass.finish()).isFalse();
       assertThat(one.state(1)).isInstanceOf(MemberState.Recovering.class);
@@ -264,7 +267,7 @@ class SharedCrashTest {
     }
   }
 
-  /** R4: the dead's bits are not where they can be seen. */
+  /** R4: the dead node's bits are not visible yet. */
   @Test
   void noMemberIsFilledWhileASlotWaitsForItsTakeover() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -289,7 +292,7 @@ class SharedCrashTest {
     }
   }
 
-  /** Else who takes its slot over misses them. */
+  /** Otherwise the node that takes over its slot misses those bits. */
   @Test
   void aMemberThatANodeGaveUpAndThatStaysAllTheSameGetsTheBitsSetMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(3);
@@ -316,7 +319,7 @@ class SharedCrashTest {
     }
   }
 
-  /** Whether the array's first chunk on this disk begins so. */
+  /** Returns whether the array's first chunk on this disk begins with the given value. */
   private static boolean isOn(SimDisk disk, int fill) {
     try {
       return disk.peek(ArrayRig.onDisk(disk, 0, CHUNK).startBytes(), 1)[0] == fill;

@@ -16,7 +16,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Several nodes, and a disk whose server comes back and may have lost what was not flushed. */
+/** Tests several nodes with a disk whose server restarts and may have lost unflushed writes. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedLossTest {
 

@@ -25,13 +25,18 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The last good disk of a clustered array has sectors that it cannot read, and fills another. */
+/**
+ * Tests a clustered array whose last good disk has unreadable sectors while another disk is rebuilt
+ * from it.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedLostSectorsTest {
   private static final int SECTOR = 512;
   private static final int MIB = 1 << 20;
 
-  /** Inside a piece of 4 KiB, and at the start of one in the next read unit. */
+  /**
+   * The lost sectors are inside a 4 KiB piece, and at the start of a piece in the next read unit.
+   */
   private static final long FIRST = 3L * SECTOR;
 
   private static final long SECOND = MIB;
@@ -47,7 +52,7 @@ class SharedLostSectorsTest {
     cluster.close();
   }
 
-  /** One disk is left, and a new one is at hand. */
+  /** Degrades the array to one disk, with a new disk available. */
   private void degrade(List<SimDisk> disks) throws Exception {
     sick = disks.getFirst();
     cluster = new DiskSharers(disks);
@@ -213,7 +218,7 @@ class SharedLostSectorsTest {
     assertHasAllBut(two, FIRST, SECOND);
   }
 
-  /** The sector must never read as what the new disk happened to hold. */
+  /** A read of the sector must never return whatever the new disk happened to hold. */
   @ParameterizedTest
   @ValueSource(strings = {"held itself", "held 1", "committed", "settled 1", "resumed 1"})
   void anotherNodeGoesOnIfTheCopyingOneDiesWhileItLogs(String step) throws Exception {
@@ -232,7 +237,10 @@ class SharedLostSectorsTest {
     assertHasAllBut(two, FIRST, SECOND);
   }
 
-  /** At each request to a disk: the sector is still lost or has the new data, and no others. */
+  /**
+   * The power fails at each disk request in turn. The sector must either still be lost or have the
+   * new data.
+   */
   @Test
   void aPowerCutDuringAWriteOverALostSectorShowsNoOtherData() throws Exception {
     boolean died = true;

@@ -23,13 +23,16 @@ import java.util.function.BooleanSupplier;
 import org.awaitility.Awaitility;
 import org.awaitility.core.ConditionTimeoutException;
 
-/** What tests of shared arrays have in common. */
+/** Common helpers for the tests of clustered arrays. */
 public final class SharedRig {
   public static final int CHUNK = (int) ArrayRig.CHUNK;
 
   private SharedRig() {}
 
-  /** With the same UUIDs in each run, because they say which member is read where. */
+  /**
+   * Returns the disks of a clustered array. The UUIDs are the same in each run, because they
+   * determine which member serves which reads.
+   */
   public static List<SimDisk> clustered(int count) throws IOException {
     List<SimDisk> disks = ArrayRig.disks(count);
     Env system = Env.system();
@@ -68,7 +71,7 @@ public final class SharedRig {
     }
   }
 
-  /** How it ended does not matter. */
+  /** Waits for the work to end, whatever its outcome. */
   public static void end(CompletableFuture<?> work) {
     work.handle((_, _) -> "ended").orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
   }
@@ -80,13 +83,13 @@ public final class SharedRig {
         .until(condition::getAsBoolean);
   }
 
-  /** Gives wrong code the time to go on. */
+  /** Asserts that the work is blocked, after giving incorrect code time to proceed. */
   public static void assertWaits(CompletableFuture<?> work) throws InterruptedException {
     Thread.sleep(30);
     assertThat(work).isNotDone();
   }
 
-  /** Waits until the node has copied all and every node has been told of it. */
+  /** Waits until the node has finished copying and every node has been notified. */
   public static void awaitInSync(TestNode node) {
     try {
       awaitThat(
@@ -100,7 +103,7 @@ public final class SharedRig {
     }
   }
 
-  /** Stops the first change of these bytes of the array that a node sends to a disk. */
+  /** Blocks the first write that a node sends to a disk for the given bytes of the array. */
   public static final class Stop {
     private final CountDownLatch reached = new CountDownLatch(1);
     private final CountDownLatch go = new CountDownLatch(1);
@@ -135,7 +138,7 @@ public final class SharedRig {
     }
   }
 
-  /** At this many of its requests to the first two disks from now on. */
+  /** Kills the node after the given number of further requests to the first two disks. */
   static void dieAtOperation(TestNode node, int operations) {
     AtomicInteger left = new AtomicInteger(operations);
     for (int disk = 0; disk < 2; disk++) {
@@ -169,7 +172,7 @@ public final class SharedRig {
     return data;
   }
 
-  /** When it has taken this step of a change of members. */
+  /** Kills the node when it has taken the given step of a member change. */
   public static void dieAt(DiskSharers cluster, TestNode node, String step) {
     cluster.steps((sender, at) -> {
       if (sender == node && at.equals(step)) {
@@ -178,14 +181,17 @@ public final class SharedRig {
     });
   }
 
-  /** What the disk is on all nodes. */
+  /** Asserts the state of the disk on all nodes. */
   public static void assertState(DiskSharers cluster, SimDisk disk, Class<?> state) {
     for (TestNode node : cluster.nodes()) {
       assertThat(node.state(disk.name())).as("on %s", node).isInstanceOf(state);
     }
   }
 
-  /** Bits go when all is equal; asks every node to look. */
+  /**
+   * Makes every node clear its idle bits, which is possible when all members are identical, and
+   * asserts that none remain.
+   */
   public static void assertClean(DiskSharers cluster, List<SimDisk> disks) throws IOException {
     for (TestNode node : cluster.nodes()) {
       node.array().clearIdleBits();
@@ -204,12 +210,12 @@ public final class SharedRig {
         disks.getFirst(), disks.subList(1, disks.size()).toArray(SimDisk[]::new));
   }
 
-  /** Begins to copy, if there is anything to copy. */
+  /** Starts a copy pass if there is anything to copy. */
   public static Optional<SyncPass> begin(TestNode node) throws IOException {
     return node.array().sync().begin();
   }
 
-  /** Copies all of it, while others write elsewhere. */
+  /** Completes a copy pass while other nodes write elsewhere. */
   public static void copyAll(TestNode node, SyncPass pass)
       throws IOException, InterruptedException {
     try (ClusterPort.Permit permit = node.beginResync()) {

@@ -24,15 +24,17 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.awaitility.Awaitility;
 
 /**
- * One life of a shared array, by a seed: nodes read and write, members fail and come back, nodes
- * die at any operation and join, and all the time what was acknowledged or read has to be read.
+ * One seeded run of a clustered array. Nodes read and write, members fail and return, and nodes die
+ * at any operation and join. Data that was acknowledged or read must remain readable throughout.
  */
 final class SharedRun {
   private static final int CHUNK = 4096;
   private static final int WRITERS = 3;
   private static final int EVENTS = 8;
 
-  /** Sectors around a border between read units, where all work. */
+  /**
+   * The first of the sectors that all clients use, which surround a boundary between read units.
+   */
   private static final int FIRST = 2048 - 48;
 
   private static final int COUNT = 96;
@@ -45,10 +47,10 @@ final class SharedRun {
   private final AtomicReference<Throwable> broken = new AtomicReference<>();
   private final AtomicInteger acknowledged = new AtomicInteger();
 
-  /** Whether members fail in this life, or only nodes: then every read is stable (I10). */
+  /** Whether members fail in this run. If only nodes fail, every read is stable (I10). */
   private final boolean membersFail;
 
-  /** Whether places of the disks go bad, each on one of them, and are logged there. */
+  /** Whether ranges go bad, each on one disk, and are logged there. */
   private final boolean placesGoBad;
 
   private final Random places;
@@ -67,7 +69,7 @@ final class SharedRun {
     cluster.looks = membersFail && places.nextBoolean();
   }
 
-  /** Throws an error that names the seed unless everything held. */
+  /** Executes the run, and throws an error that names the seed if a guarantee is violated. */
   void run() {
     try {
       live();
@@ -110,7 +112,7 @@ final class SharedRun {
       buryAll();
       Thread next = begin(this::happen);
       while (!next.join(Duration.ofSeconds(1))) {
-        buryAll(); // it may wait for what a dead node holds
+        buryAll(); // It may be waiting for a lock that a dead node holds.
       }
     }
     stopping = true;
@@ -146,7 +148,9 @@ final class SharedRun {
         });
   }
 
-  /** Of each stripe one sector is this client's; each request goes to any node. */
+  /**
+   * Runs a client, which owns one sector of each stripe and sends each request to a random node.
+   */
   private void client(int number, Random own) throws Exception {
     while (!stopping) {
       List<TestNode> nodes = cluster.nodes();
@@ -176,7 +180,10 @@ final class SharedRun {
     oracle.sawAll(first, data, least);
   }
 
-  /** A client whose node dies sends its write again to another, until it is acknowledged. */
+  /**
+   * Writes a sector. If the node dies, the write is resent to another node until it is
+   * acknowledged.
+   */
   private void write(int sector, TestNode first, Random own) throws Exception {
     TestNode node = first;
     ByteBuffer data = oracle.issue(sector, 1, false);
@@ -217,7 +224,7 @@ final class SharedRun {
     }
   }
 
-  // ---- what happens
+  // ---- faults and operator actions
 
   private void happen() throws Exception {
     List<TestNode> nodes = cluster.nodes();
@@ -262,12 +269,12 @@ final class SharedRun {
     story.add("repair by " + node);
     try {
       return node.sync().scrub(new Scrubbing.Correction.FromReader());
-    } catch (IOException e) { // there is one, or the node is being stopped
+    } catch (IOException e) { // One is already running, or the node is being stopped.
       return CompletableFuture.failedFuture(e);
     }
   }
 
-  /** At one of its next operations, whatever that is. */
+  /** Kills the node at one of its next operations. */
   private void dieSoon(TestNode node) {
     AtomicInteger left = new AtomicInteger(1 + random.nextInt(30));
     for (int disk = 0; disk < disks.size(); disk++) {
@@ -332,7 +339,7 @@ final class SharedRun {
         if (each.disk(disk).heals()) {
           ArrayInternals.of(each.array())
               .syncGate()
-              .wake(); // else it rests after a pass that failed
+              .wake(); // Otherwise it sleeps after a failed pass.
         }
       }
     }
@@ -371,7 +378,7 @@ final class SharedRun {
     cluster.adoptWhatIsLeft();
   }
 
-  // ---- what is left
+  // ---- final checks
 
   private void check() throws Exception {
     cluster.steps((_, _) -> {});
@@ -436,7 +443,10 @@ final class SharedRun {
     assertThat(whole).as("copying hangs: %s", describe()).isTrue();
   }
 
-  /** A node whose last member failed a flush clears no bit any more until it joins anew. */
+  /**
+   * Restarts the nodes, because a node whose last member failed a flush clears no more bits until
+   * it rejoins.
+   */
   private void renewAll() throws Exception {
     for (TestNode node : cluster.nodes()) {
       node.sync().close();

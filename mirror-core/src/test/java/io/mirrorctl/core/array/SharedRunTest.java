@@ -7,14 +7,14 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** {@link SharedRun} for many seeds. */
+/** Runs {@link SharedRun} for many seeds. */
 @ExtendWith(Silent.class)
 class SharedRunTest {
   private static void runAll(LongStream seeds) {
     seeds.forEach(seed -> new SharedRun(seed).run());
   }
 
-  /** A15. As mdadm's test 01r1fail. */
+  /** A15. Corresponds to mdadm's test 01r1fail. */
   @Test
   void nothingIsLostAndNoReadGoesBackWhateverNodesAndMembersDo() {
     runAll(Seeds.of(150));

@@ -11,7 +11,10 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.concurrent.Executor;
 
-/** A disk that begins requests with a batch, as the kernel's do; they run on threads of its own. */
+/**
+ * A disk that starts requests in a batch, as the kernel's disks do. The requests run on its own
+ * threads.
+ */
 public final class StartingDisk extends ForwardingDevice {
   private final Executor threads;
 
@@ -20,7 +23,7 @@ public final class StartingDisk extends ForwardingDevice {
     this.threads = threads;
   }
 
-  /** What a transfer does on the disk. */
+  /** The disk operation of a transfer. */
   private interface Request {
     void run() throws IOException;
   }

@@ -6,14 +6,16 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
 
-/** Keeps operations of a disk from their end until it is told otherwise. */
+/** Blocks operations of a disk until it is released. */
 public final class StuckDisk implements AutoCloseable {
   private final SimDisk disk;
   private final CountDownLatch end = new CountDownLatch(1);
   private final AtomicInteger stuck = new AtomicInteger();
 
   /**
-   * @param which of those that begin from now on
+   * Starts blocking.
+   *
+   * @param which selects the future operations to block
    */
   public StuckDisk(SimDisk disk, Predicate<SimOperation> which) {
     this.disk = disk;
@@ -33,12 +35,14 @@ public final class StuckDisk implements AutoCloseable {
     return new StuckDisk(disk, _ -> true);
   }
 
-  /** How many have not come to their end, or had not when it answered again. */
+  /**
+   * Returns the number of operations that are blocked, or were blocked when the disk was released.
+   */
   public int stuck() {
     return stuck.get();
   }
 
-  /** What is stuck happens now, and later operations as on any disk. */
+  /** Releases the blocked operations. Later operations run normally. */
   public void answer() {
     disk.hook(_ -> {});
     end.countDown();

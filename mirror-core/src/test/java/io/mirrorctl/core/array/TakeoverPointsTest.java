@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** {@link TakeoverRun} over all short workloads of two nodes. */
+/** Runs {@link TakeoverRun} over all short workloads of two nodes. */
 class TakeoverPointsTest {
 
   private static List<List<Operation>> workloads(int operations) {
@@ -86,7 +86,7 @@ class TakeoverPointsTest {
     cutPowerEverywhere(2);
   }
 
-  /** A planted bug: the bits of the first slot, which is that of the dead, are not seen. */
+  /** A planted bug: the bits of the first slot, which belongs to the dead node, are not visible. */
   private static BlockDevice withoutBitsOfTheDead(BlockDevice disk) {
     return new ForwardingDevice(disk) {
       @Override

@@ -18,10 +18,13 @@ import java.util.Map;
 import java.util.TreeMap;
 import java.util.function.UnaryOperator;
 
-/** Two nodes use an array in one thread; one dies in its last operation, the other takes over. */
+/**
+ * A single-threaded run in which two nodes use an array. One node dies during its last operation,
+ * and the other takes over.
+ */
 final class TakeoverRun {
 
-  /** What the one that dies or the other does. */
+  /** An operation of the dying node or of the surviving node. */
   enum Operation {
     WRITE_0,
     WRITE_1,
@@ -30,7 +33,7 @@ final class TakeoverRun {
     FAIL_0,
     FAIL_1,
     READD,
-    /** Members are filled and bits cleared. */
+    /** Rebuilds members and clears bits. */
     REST,
     LEAVE,
     OTHER_WRITES_0,
@@ -75,7 +78,10 @@ final class TakeoverRun {
     other = cluster.joinIdle();
   }
 
-  /** Not before each disk has had what it was to have: these go side by side. */
+  /**
+   * Kills the node only after each disk has received its share of the requests, which run in
+   * parallel.
+   */
   private void dieAtTheEnd() {
     if (ways.stream().allMatch(CutOffDisk::isAtEnd) && !dying.isDead()) {
       dying.die("killed at an operation");
@@ -83,9 +89,9 @@ final class TakeoverRun {
   }
 
   /**
-   * Kills the node wherever it can be in the last of these; returns at how many points.
+   * Kills the node at every possible point of the last operation, and returns the number of points.
    *
-   * @param planted what the other node gets instead of each disk
+   * @param planted wraps each disk of the surviving node, to plant a bug
    */
   static int killAtEveryPoint(
       List<DiskImage> images, List<Operation> operations, UnaryOperator<BlockDevice> planted)
@@ -110,7 +116,7 @@ final class TakeoverRun {
     return deaths.size();
   }
 
-  /** Where it can be dead since its last operation began. */
+  /** Returns the points at which the node may have died since its last operation began. */
   private List<List<CutOffDisk.End>> deaths() {
     int[] done = new int[disks.size()];
     Map<Integer, List<DiskLog.Entry>> steps = new TreeMap<>();
@@ -230,7 +236,10 @@ final class TakeoverRun {
     }
   }
 
-  /** Lets the power go for both nodes at any point of the last operation; returns how many. */
+  /**
+   * Cuts the power of both nodes at every point of the last operation, and returns the number of
+   * points.
+   */
   static long cutPowerAtEveryPoint(
       List<DiskImage> images, List<Operation> operations, PowerBack powerBack) throws Exception {
     TakeoverRun run =
@@ -251,7 +260,7 @@ final class TakeoverRun {
     return points.cuts();
   }
 
-  /** Lets the power go while both nodes write, each to a chunk of its own. */
+  /** Cuts the power while both nodes write, each to a different chunk. */
   static long cutPowerWhileBothWrite(List<DiskImage> images, PowerBack powerBack) throws Exception {
     TakeoverRun run =
         new TakeoverRun(

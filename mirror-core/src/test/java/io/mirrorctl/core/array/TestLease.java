@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.SectorRange;
 
-/** A lease that ends when the test says so. */
+/** A lease that the test ends explicitly. */
 public final class TestLease implements IoLease {
   private volatile boolean over;
 

@@ -15,7 +15,10 @@ import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** A node of a {@link DiskSharers}: an array, its port, and what it takes to die. */
+/**
+ * A node of a {@link DiskSharers} cluster: an array, its cluster port, and the means to simulate
+ * the node's death.
+ */
 public final class TestNode implements ClusterPort {
   public static final SearchTime NO_PATIENCE =
       unseen -> {
@@ -30,13 +33,13 @@ public final class TestNode implements ClusterPort {
   private MirrorArray array;
   private SyncThread sync;
 
-  /** Operations that are on their way to a disk. */
+  /** The number of disk operations in flight. */
   final AtomicInteger inFlight = new AtomicInteger();
 
-  /** Calls of this node that others have yet to answer. */
+  /** The number of calls from this node that other nodes have not yet responded to. */
   public final AtomicInteger calling = new AtomicInteger();
 
-  /** It has the token because it is being assembled. */
+  /** Whether the node holds the token because it is assembling the array. */
   volatile boolean joining;
 
   /** Whether the node holds the token for a change of the checksums. */
@@ -45,7 +48,7 @@ public final class TestNode implements ClusterPort {
   /** Whether the node behaves like a release that does not report the blocks it has written. */
   public volatile boolean earlierRelease;
 
-  /** It is leaving: clients are to turn to others. */
+  /** Whether the node is leaving, so that clients must switch to other nodes. */
   volatile boolean leaving;
 
   private volatile String dead;
@@ -84,25 +87,28 @@ public final class TestNode implements ClusterPort {
     return array.control();
   }
 
-  /** The node's own way to a disk that is not in the array yet. */
+  /** Returns this node's own path to a disk that is not yet in the array. */
   public NodeDisk way(SimDisk disk) {
     NodeDisk way = new NodeDisk(cluster.wire(disk, slot), lease, inFlight);
     disks.add(way);
     return way;
   }
 
-  /** It has closed the array and not left yet: it answers everything, and does nothing. */
+  /**
+   * Whether the node has closed the array but not yet left. It then acknowledges all messages
+   * without acting on them.
+   */
   public volatile boolean deaf;
 
-  /** It does not find disks that others announce. */
+  /** Whether the node fails to find the disks that other nodes announce. */
   public volatile boolean blind;
 
-  /** Adds a disk; who waits for a node that does not find it gives up at once. */
+  /** Adds a disk, and fails immediately instead of waiting for a node that cannot find it. */
   public void add(SimDisk disk) throws IOException {
     array.members().add(way(disk), false, NO_PATIENCE);
   }
 
-  /** Adds a disk that holds something. */
+  /** Adds a disk that already contains data. */
   public void overwrite(SimDisk disk) throws IOException {
     array.members().add(way(disk), true, NO_PATIENCE);
   }
@@ -111,7 +117,10 @@ public final class TestNode implements ClusterPort {
     return disks.get(number);
   }
 
-  /** Its lease is over for good; whoever cares has to {@link DiskSharers#bury} it. */
+  /**
+   * Ends the node's lease permanently. A test that needs a takeover must call {@link
+   * DiskSharers#bury}.
+   */
   public void die(String reason) {
     dead = reason;
     lease.end();
@@ -129,7 +138,7 @@ public final class TestNode implements ClusterPort {
     return dead;
   }
 
-  /** Ends what a dead node's threads still do here. */
+  /** Stops any work that a dead node's threads are still doing. */
   void close() throws IOException {
     if (sync != null) {
       sync.close();
@@ -139,7 +148,9 @@ public final class TestNode implements ClusterPort {
     }
   }
 
-  /** By chance begins what it is asked for without a thread, where the disks do. */
+  /**
+   * Returns a device that randomly starts requests asynchronously, where the disks support that.
+   */
   private BlockDevice device() {
     return ways.nextBoolean() ? new StartingDevice(array.device()) : array.device();
   }

@@ -41,7 +41,10 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Bugs that other mirrors had, and schedules that broke an earlier design: each a test. */
+/**
+ * Regression tests for bugs in other mirror implementations, and for schedules that broke an
+ * earlier design.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ThreeLegsTest {
   private static final int MIB = 1 << 20;
@@ -61,7 +64,7 @@ class ThreeLegsTest {
     }
   }
 
-  /** Holds the first change of this range on the disk until told to go on. */
+  /** Blocks the first modification of this range on the disk until it is released. */
   private static final class Held {
     private final CountDownLatch reached = new CountDownLatch(1);
     private final CountDownLatch go = new CountDownLatch(1);
@@ -78,8 +81,9 @@ class ThreeLegsTest {
   }
 
   /**
-   * A1: recovery of one of three members clears bits that another missing one needs
-   * (CVE-2026-89558). As a second guard, events_cleared has the member filled completely. Also R6.
+   * A1: rebuilding one of three members clears bits that another missing member needs
+   * (CVE-2026-89558). As a second safeguard, events_cleared forces a full rebuild of that member.
+   * Also covers R6.
    */
   @Test
   void recoveringOneMemberKeepsTheBitsThatAnotherMissingOneNeeds() throws Exception {
@@ -108,7 +112,7 @@ class ThreeLegsTest {
     }
   }
 
-  /** A2: writes while a member is away leave no bit, as no member is write-mostly. */
+  /** A2: writes made while a member is missing set no bit, because no member is write-mostly. */
   @Test
   void aSectorWrittenWhileAMemberIsAwayIsDirtyAndCopied() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -150,8 +154,8 @@ class ThreeLegsTest {
   }
 
   /**
-   * A4: a read goes to a member that is still being filled, because the good one is slow
-   * (CVE-2024-45023). As mdadm's test 06wrmostly.
+   * A4: a read goes to a member that is still being rebuilt, because the in-sync member is slow
+   * (CVE-2024-45023). Corresponds to mdadm's test 06wrmostly.
    */
   @Test
   void aMemberBeingFilledIsNeverReadEvenIfTheOnlyOtherIsWriteMostly() throws Exception {
@@ -193,7 +197,7 @@ class ThreeLegsTest {
               mirror.array().members().reAdd("disk1");
               return null;
             });
-        // the change waits for the write, which goes to the old set of members
+        // The change waits for the write, which goes to the old set of members.
         Thread.sleep(20);
         assertThat(back.isDone()).isFalse();
         held.go.countDown();
@@ -206,7 +210,7 @@ class ThreeLegsTest {
     }
   }
 
-  /** A6: writes to a write-mostly member are lost. As mdadm's test 06wrmostly. */
+  /** A6: writes to a write-mostly member are lost. Corresponds to mdadm's test 06wrmostly. */
   @Test
   void everyWriteReachesWriteMostlyMembersToo() throws Exception {
     List<SimDisk> disks = disks(3);
@@ -227,7 +231,7 @@ class ThreeLegsTest {
     }
   }
 
-  /** A7: bits are read from a member that is being filled (CVE-2026-46045). */
+  /** A7: bits are read from a member that is being rebuilt (CVE-2026-46045). */
   @Test
   void bitsAreReadFromInSyncMembersOnly() throws Exception {
     List<SimDisk> disks = disks(3);
@@ -236,7 +240,7 @@ class ThreeLegsTest {
     for (int i = 256; i < 270; i++) {
       page[i] = (byte) 0xff;
     }
-    disks.get(2).corrupt(8192, page); // as a kernel leaves it on a spare
+    disks.get(2).corrupt(8192, page); // This is how a kernel leaves the bitmap on a spare.
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(mirror.array().status().dirtyChunks()).isZero();
     }
@@ -248,7 +252,7 @@ class ThreeLegsTest {
     List<SimDisk> disks = newDisks(3);
     try (LocalMirror mirror = assemble(disks)) {
       int[] before = readers(mirror, disks);
-      int lost = before[0]; // which units a member has depends on its random UUID
+      int lost = before[0]; // The units that are read from a member depend on its random UUID.
       mirror.array().members().fail("disk" + lost);
       int[] after = readers(mirror, disks);
       for (int unit = 0; unit < before.length; unit++) {
@@ -273,8 +277,8 @@ class ThreeLegsTest {
   }
 
   /**
-   * R8: overlapping writes of one node reach members in different orders, also when one is
-   * repeated.
+   * R8: overlapping writes from one node reach the members in different orders, including when a
+   * write is retried.
    */
   @Test
   void overlappingWritesReachAllMembersInOneOrderAlsoWhenOneMemberFails() throws Exception {

@@ -9,7 +9,7 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 import java.util.function.UnaryOperator;
 
-/** A planted bug: the traces in slots of one page are others than they should be. */
+/** A device that plants a bug: it falsifies the traces in bitmap slots that consist of one page. */
 final class TraceLiar extends ForwardingDevice {
   private static final int PAGE = 4096;
   private static final long SLOTS_START = 8192;

@@ -5,21 +5,24 @@ import io.mirrorctl.core.array.internal.io.SuspendList;
 import io.mirrorctl.core.block.SectorRange;
 import java.util.List;
 
-/** Where other nodes copy, for tests of other packages: a {@link SuspendList}. */
+/** Exposes a {@link SuspendList}, the resync windows of other nodes, to tests in other packages. */
 public final class WindowsOfOthers {
   private final SuspendList list = new SuspendList(true, Ticker.systemTicker());
 
-  /** As {@link ArrayControl#suspend}. */
+  /** Sets the windows of a slot, like {@link ArrayControl#suspend}. */
   public void suspend(int slot, List<SectorRange> windows) {
     list.suspend(slot, windows);
   }
 
-  /** Whether a write may begin there now; it is then in flight until {@link #ended}. */
+  /**
+   * Returns whether a write to the range may start now. If so, the write is in flight until {@link
+   * #ended} is called.
+   */
   public boolean begin(SectorRange range) {
     return list.tryEnter(range);
   }
 
-  /** A write is no longer in flight. */
+  /** Records that a write is no longer in flight. */
   public void ended(SectorRange range) {
     list.exit(range);
   }

@@ -11,7 +11,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Bits that are set before anybody writes; pages land as soon as they are asked for. */
+/**
+ * Tests bits that are set ahead of sequential writes. In these tests, page writes complete
+ * immediately.
+ */
 class AheadTest {
   private static final long MIB = 1 << 20;
   private static final int CHUNKS = 1000;
@@ -20,7 +23,7 @@ class AheadTest {
   private SlotOnDisk disk;
   private WriteIntentBitmap bitmap;
 
-  /** How many writes would have had to wait. */
+  /** The number of writes that would have had to wait. */
   private int waits;
 
   private void open(long chunkBytes) {
@@ -47,7 +50,10 @@ class AheadTest {
     }
   }
 
-  /** The first chunk has none before it, and the second is not known to go on until it comes. */
+  /**
+   * The first chunk has no predecessor, and the writes are not known to be sequential until the
+   * second chunk is written.
+   */
   @ParameterizedTest
   @CsvSource({"1, 40", "4, 140", "16, 500", "64, 1000"})
   void whoWritesInSequenceWaitsTwice(int chunkMib, int mostPageWrites) throws IOException {
@@ -128,7 +134,7 @@ class AheadTest {
         () -> {
           throw new IOException("no page is written now");
         };
-    write(2); // sets more ahead, which nobody has to know of
+    write(2); // This sets more bits ahead, and no writer needs the result.
     disk.beforeLanding = () -> {};
     waits = 0;
     write(3);

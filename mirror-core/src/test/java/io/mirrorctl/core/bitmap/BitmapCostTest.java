@@ -14,7 +14,7 @@ import java.util.Random;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What a request to an array of 15 TiB costs its bitmap, whatever the size of a chunk. */
+/** Tests the bitmap cost of a request to a 15 TiB array, for various chunk sizes. */
 class BitmapCostTest {
   private static final long MIB = 1 << 20;
   private static final long SECTORS = 15 * MIB * MIB / SectorRange.SECTOR_BYTES;

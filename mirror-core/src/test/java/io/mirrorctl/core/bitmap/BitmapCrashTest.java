@@ -17,9 +17,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * Where members may differ after a power cut, or a member that may come back by bitmap lacks data,
- * the bit is set on every member in sync: invariant I2, in {@link ModelArray}. The other tests show
- * that the model notices when it is broken.
+ * Tests invariant I2 in {@link ModelArray}: the bit is set on every in-sync member wherever members
+ * may differ after a power cut, and wherever a member that may be re-added using the bitmap lacks
+ * data. The other tests show that the model detects violations.
  */
 class BitmapCrashTest {
   private static final int OPERATIONS = 1200;
@@ -77,7 +77,7 @@ class BitmapCrashTest {
     assertThat(noticed).as("runs of %s that noticed", RUNS).isGreaterThan(5);
   }
 
-  /** R5. */
+  /** Covers R5. */
   @Tag("slow")
   @Test
   void aFlushLeftOutBeforeBitsAreClearedIsNoticed() {
@@ -88,7 +88,7 @@ class BitmapCrashTest {
         });
   }
 
-  /** A1. */
+  /** Covers A1. */
   @Tag("slow")
   @Test
   void bitsClearedWhileAMemberIsMissingAreNoticed() {
@@ -104,7 +104,7 @@ class BitmapCrashTest {
         });
   }
 
-  /** R5. */
+  /** Covers R5. */
   @Tag("slow")
   @Test
   void anOlderImageThatLandsLastIsNoticed() {
@@ -141,7 +141,7 @@ class BitmapCrashTest {
         });
   }
 
-  /** A3. */
+  /** Covers A3. */
   @Tag("slow")
   @Test
   void aFailedWriteThatEndsAsAGoodOneIsNoticed() {

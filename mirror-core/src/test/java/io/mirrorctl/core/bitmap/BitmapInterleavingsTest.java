@@ -20,15 +20,15 @@ import java.util.concurrent.Executor;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** The write-intent bitmap under every schedule of two writers and the sweep. */
+/** Tests the write-intent bitmap under every schedule of two writers and the sweep. */
 @Tag("slow")
 class BitmapInterleavingsTest {
   private static final SectorRange FIRST = new SectorRange(0, 8);
   private static final SectorRange BOTH = new SectorRange(0, 16);
 
   /**
-   * Chunks that were written a while ago are written again, while their bits are being cleared. Who
-   * writes less than all waits only if he has to.
+   * A program in which previously written chunks are written again while their bits are being
+   * cleared. A writer that covers only some of the chunks waits only if necessary.
    */
   static class WritersAndTheSweep implements Program, BitmapStorage {
     int onDisk;
@@ -90,7 +90,10 @@ class BitmapInterleavingsTest {
     }
   }
 
-  /** A client writes in sequence, so that bits are set ahead, where another writes too. */
+  /**
+   * A program in which one client writes sequentially, so that bits are set ahead in a region that
+   * another client also writes.
+   */
   static final class ASequenceAndTheSweep extends WritersAndTheSweep {
     @Override
     public void start(Threads threads) throws Exception {
@@ -111,7 +114,7 @@ class BitmapInterleavingsTest {
     }
   }
 
-  /** No thread waits for the bits of one of the writers. */
+  /** A program in which one of the writers has no thread that waits for its bits. */
   static final class AFirstWriteAndTheSweep extends WritersAndTheSweep {
     private int ended;
     private int durableAtBeginning = 3;

@@ -74,7 +74,7 @@ class BitmapStressTest {
         .start(body);
   }
 
-  /** Again and again until all writers are through; I/O errors are part of it. */
+  /** Repeats the operation until all writers have finished. I/O errors are expected. */
   private void repeat(Io io) {
     while (!stopping) {
       ignoringIo(io);

@@ -14,8 +14,9 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
 
 /**
- * A storage under many threads that checks each image when it lands: no two at once, and no bit is
- * lost before its chunk is equal on the members, and flushed.
+ * A bitmap storage for multithreaded tests that checks each page image when it is written. No two
+ * images may be written concurrently, and no bit may be cleared before its chunk is identical on
+ * the members and flushed.
  */
 final class CheckingStorage implements BitmapStorage {
   private final BitmapGeometry geometry;
@@ -25,7 +26,7 @@ final class CheckingStorage implements BitmapStorage {
   private final AtomicLong clock = new AtomicLong();
   private final AtomicBoolean busy = new AtomicBoolean();
 
-  /** The first broken promise. */
+  /** The first violation that was detected. */
   final AtomicReference<AssertionError> broken = new AtomicReference<>();
 
   volatile boolean faults = true;
@@ -53,20 +54,23 @@ final class CheckingStorage implements BitmapStorage {
     }
   }
 
-  /** Data of this chunk went to the members; its bit must be durable. */
+  /**
+   * Records that data of this chunk was written to the members. The chunk's bit must be durable.
+   */
   void writeData(long chunk) {
     check(bit(chunk), "data written without a durable bit", chunk);
     changed(chunk);
   }
 
-  /** A write that is still open has missed a member. */
+  /** Records that a write that is still open did not reach a member. */
   void missed(long chunk) {
     unequal.add(chunk);
   }
 
   /**
-   * This chunk was copied between the members. If they were equal, nothing has changed and no bit
-   * is needed: a chunk may be marked, and copied, while a page without its bit is still under way.
+   * Records that this chunk was copied between the members. If the members were already identical,
+   * nothing has changed and no bit is needed, because a chunk may be marked and copied while a page
+   * without its bit is still being written.
    */
   void copyData(long chunk) {
     if (unequal.remove(chunk)) {

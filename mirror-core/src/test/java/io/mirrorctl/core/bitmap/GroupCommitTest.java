@@ -116,7 +116,7 @@ class GroupCommitTest {
     }
   }
 
-  /** There may be no memory for it. */
+  /** There may not be enough memory for the page. */
   @Test
   void aPageThatCannotBeMadeFailsWhoWaitsForIt() throws Exception {
     var broken = new AtomicBoolean(true);

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** 15 TiB in chunks of 1 MiB. */
+/** Tests the bitmap of a 15 TiB array with 1 MiB chunks. */
 @Timeout(GiveUp.SECONDS)
 class LargeBitmapTest {
   private static final long MIB = 1 << 20;
@@ -51,7 +51,10 @@ class LargeBitmapTest {
     return bitmap;
   }
 
-  /** The serial collector leaves some dead objects in place, except in every fourth run. */
+  /**
+   * Returns the heap usage. The serial collector leaves some dead objects in place, except in every
+   * fourth collection.
+   */
   private static long heapBytes() {
     long least = Long.MAX_VALUE;
     for (int i = 0; i < 4; i++) {

@@ -17,19 +17,19 @@ import java.util.Set;
 import java.util.stream.IntStream;
 
 /**
- * A mirror of two roles over three members, in one thread, which does at random what arrays do and
- * looks after every small step whether a power cut at that moment would leave members that differ
- * without a bit.
+ * A single-threaded model of a mirror with two roles and three members. It performs random array
+ * operations, and checks after every small step whether a power failure at that moment would leave
+ * the members different in a chunk whose bit is not set.
  *
- * <p>Protected methods are where tests plant bugs.
+ * <p>Tests plant bugs by overriding the protected methods.
  */
 class ModelArray implements BitmapStorage {
-  /** The power went in the middle of something. */
+  /** Thrown to simulate a power failure in the middle of an operation. */
   static final class PowerCut extends Error {
     private static final long serialVersionUID = 1L;
   }
 
-  /** The invariant is broken. */
+  /** Thrown when the invariant is violated. */
   static final class BitMissing extends AssertionError {
     private static final long serialVersionUID = 1L;
 
@@ -57,7 +57,10 @@ class ModelArray implements BitmapStorage {
   private static final long SECTORS_PER_BLOCK = 4;
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(31000 * 8L, 4096);
 
-  /** The chunks that are used: some together, some at the ends of pages. Two blocks each. */
+  /**
+   * The chunks that the model uses, each two blocks long. Some are adjacent, and some are at page
+   * boundaries.
+   */
   private static final long[] CHUNKS = {0, 1, 2, 2047, 2048, 30718, 30719, 30720, 30721, 30999};
 
   private static final int BLOCKS = CHUNKS.length * 2;
@@ -65,7 +68,7 @@ class ModelArray implements BitmapStorage {
   private final Random random;
   private final boolean assemblesByAll;
 
-  /** What this run has seen, to know that it was worth the time. */
+  /** Counts the situations that this run has encountered, to verify that it had useful coverage. */
   final Multiset<String> happened = HashMultiset.create();
 
   private final List<ModelMember> members = new ArrayList<>();
@@ -76,7 +79,7 @@ class ModelArray implements BitmapStorage {
   private int lastValue;
   private long stepsToPowerCut;
 
-  /** The chunk that is being copied, as an index of CHUNKS; -1 for none. */
+  /** The index in CHUNKS of the chunk that is being copied, or -1 if there is none. */
   private int copying = -1;
 
   private boolean full;
@@ -88,8 +91,11 @@ class ModelArray implements BitmapStorage {
   }
 
   /**
-   * @param assemblesByAll whether an assembly loads the bits of all members that look in sync; else
-   *     it reads one, and superblocks tell of a failed member before more data goes out
+   * Creates the model.
+   *
+   * @param assemblesByAll whether assembly loads the bits of all members that appear to be in sync.
+   *     Otherwise, it reads one member, and the superblocks record a failed member before more data
+   *     is written
    */
   ModelArray(long seed, boolean assemblesByAll) {
     random = new Random(seed);
@@ -130,7 +136,7 @@ class ModelArray implements BitmapStorage {
     return members.stream().filter(m -> m.state == state).toList();
   }
 
-  // --- what a power cut would leave
+  // The state after a power failure
 
   private void step() {
     check();
@@ -158,7 +164,10 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  /** The superblocks do not tell of a failure that was not settled. */
+  /**
+   * Returns the members that would appear to be in sync. The superblocks do not show a failure that
+   * has not been recorded yet.
+   */
   private List<ModelMember> inSyncAfterPowerCut() {
     return members.stream()
         .filter(m -> m.state == State.IN_SYNC || (m.state == State.OUT && m.events == events))
@@ -176,7 +185,7 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  // --- the storage
+  // The bitmap storage
 
   @Override
   public void writePages(List<BitmapPage> pages) throws IOException {
@@ -212,7 +221,7 @@ class ModelArray implements BitmapStorage {
     return true;
   }
 
-  /** A sector of the slot becomes durable. */
+  /** Makes one sector of the slot durable. */
   protected void land(ModelMember member, int offset, byte[] sector) {
     if (java.util.Arrays.mismatch(member.slot, offset, offset + 512, sector, 0, 512) >= 0) {
       System.arraycopy(sector, 0, member.slot, offset, 512);
@@ -242,7 +251,7 @@ class ModelArray implements BitmapStorage {
         : OptionalLong.empty();
   }
 
-  // --- the array
+  // The array
 
   private boolean mayFail(ModelMember member) {
     return member.state == State.RECEIVING || in(State.IN_SYNC).size() > 1;
@@ -258,8 +267,8 @@ class ModelArray implements BitmapStorage {
   }
 
   /**
-   * The superblocks tell of a failed member before a write that missed it is acknowledged, and
-   * before data goes out whose bits it may not have.
+   * Records failed members in the superblocks. This happens before a write that missed such a
+   * member is acknowledged, and before any data is written whose bits the member may lack.
    */
   private void settle() throws IOException {
     while (eventsDue) {
@@ -347,7 +356,7 @@ class ModelArray implements BitmapStorage {
     bitmap.endWrite(range, onAllMembers);
   }
 
-  /** Whether nothing is in flight, after an attempt to get there. */
+  /** Tries to complete all requests, and returns whether none is in flight. */
   private boolean drained() {
     for (int i = 0; i < 50 && !writes.isEmpty(); i++) {
       continueWrite();
@@ -355,7 +364,7 @@ class ModelArray implements BitmapStorage {
     return writes.isEmpty() && copying < 0 && !eventsDue;
   }
 
-  /** A failed or new member gets the missing role. */
+  /** Assigns the vacant role to a failed or new member. */
   private void addMember() {
     boolean missing = in(State.IN_SYNC).size() < ROLES && in(State.RECEIVING).isEmpty();
     if (!missing || !drained()) {
@@ -439,7 +448,7 @@ class ModelArray implements BitmapStorage {
     copying = -1;
   }
 
-  /** Its bit was set ahead of writes that did not come. */
+  /** Copies a chunk whose bit was set in advance for writes that never came. */
   private void copyUnused(long chunk) {
     assertTrue(bitmap.startSync(chunk), "a needed chunk is not to be copied");
     bitmap.endSync(chunk, true);
@@ -460,9 +469,9 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  // --- the run
+  // The run
 
-  /** Does something at random, again and again. */
+  /** Performs the given number of random operations. */
   void run(int operations) {
     recover();
     for (int i = 0; i < operations; i++) {
@@ -532,7 +541,9 @@ class ModelArray implements BitmapStorage {
     }
   }
 
-  /** Lets everything end well; all bits must then be clear and all members equal. */
+  /**
+   * Completes all operations successfully. All bits must then be clear, and all members identical.
+   */
   void comeToRest() {
     faults = false;
     stepsToPowerCut = Long.MAX_VALUE;

@@ -7,17 +7,17 @@ import java.util.Random;
 import java.util.Set;
 
 /**
- * A member with a volatile cache for data: a power cut keeps any write since the last flush, or
- * none.
+ * A model of a member with a volatile data cache. After a power failure, a block may contain any
+ * write since the last flush, or none of them.
  */
 final class ModelMember {
   enum State {
     IN_SYNC,
-    /** Written, not read: it is being recovered. */
+    /** The member is being rebuilt, so it is written but not read. */
     RECEIVING,
-    /** Failed; may come back by bitmap if its events allow. */
+    /** The member has failed. It may be re-added with the bitmap if its event count allows that. */
     OUT,
-    /** Holds nothing of use. */
+    /** The member contains no useful data. */
     SPARE
   }
 
@@ -25,7 +25,7 @@ final class ModelMember {
   final byte[] slot;
   State state;
 
-  /** Events of its superblock. */
+  /** The event count in the member's superblock. */
   long events;
 
   private final int[] stable;
@@ -54,7 +54,7 @@ final class ModelMember {
     return unflushed.isEmpty() ? stable[block] : unflushed.getLast();
   }
 
-  /** What the block may hold after a power cut now. */
+  /** Returns the values that the block may contain if the power fails now. */
   Set<Integer> outcomes(int block) {
     Set<Integer> outcomes = new HashSet<>(cache.get(block));
     outcomes.add(stable[block]);

@@ -14,14 +14,17 @@ import java.util.OptionalLong;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** The slot of one imaginary disk, which notes what is asked of it and does as it is told. */
+/**
+ * A fake bitmap slot on one disk, which logs the requests that it receives and behaves as the test
+ * instructs.
+ */
 class SlotOnDisk implements BitmapStorage {
-  /** Runs in the middle of a write of pages or of a flush. */
+  /** A hook that runs in the middle of a page write or a flush. */
   interface Interlude {
     void play() throws IOException;
   }
 
-  /** What was asked for, in order: {@code write 0 2}, {@code flush}. */
+  /** The requests received, in order, such as {@code write 0 2} and {@code flush}. */
   final List<String> log = new CopyOnWriteArrayList<>();
 
   final AtomicInteger writes = new AtomicInteger();
@@ -95,7 +98,7 @@ class SlotOnDisk implements BitmapStorage {
     return ByteBuffer.wrap(slot).order(ByteOrder.LITTLE_ENDIAN).getLong(32);
   }
 
-  /** The bits in an image of a slot, as they are loaded. */
+  /** Returns the bits in an image of a slot, in the form in which they are loaded. */
   static ByteBuffer bitsIn(byte[] slot, BitmapGeometry geometry) {
     return ByteBuffer.wrap(slot, BitmapGeometry.HEADER_BYTES, (int) geometry.bitmapBytes());
   }

@@ -99,7 +99,10 @@ class WriteIntentBitmapTest {
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
   }
 
-  /** Its data may land later: a member as it was before the sweep must not be taken for it. */
+  /**
+   * The write's data may reach the disk later, so a snapshot of a member from before the sweep must
+   * not be mistaken for the current member.
+   */
   @Test
   void eachSweepLeavesATraceWhileAWriteIsUnderWay() throws IOException {
     bitmap.follow(Trace.NONE, 1);
@@ -140,8 +143,8 @@ class WriteIntentBitmapTest {
   }
 
   /**
-   * R5: a bit is cleared before the data is durable, or an older image of its page lands last. As
-   * mdadm's test 05r1-internalbitmap.
+   * Covers bug R5, in which a bit is cleared before the data is durable, or an older image of its
+   * page is written last. Corresponds to mdadm's test 05r1-internalbitmap.
    */
   @Test
   void theSecondSweepAfterTheLastWriteClearsBehindAFlushAndAHeader() throws IOException {
@@ -196,7 +199,7 @@ class WriteIntentBitmapTest {
     assertThat(disk.bit(5)).isFalse();
   }
 
-  /** As mdadm's test 05r1-internalbitmap. */
+  /** Corresponds to mdadm's test 05r1-internalbitmap. */
   @Test
   void nothingIsClearedWhileARoleIsNotInSync() throws IOException {
     disk.clearable = OptionalLong.empty();

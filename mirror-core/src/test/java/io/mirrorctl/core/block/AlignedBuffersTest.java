@@ -67,7 +67,10 @@ class AlignedBuffersTest {
     return buffer;
   }
 
-  /** Pages that the system has taken back read as zeroes. */
+  /**
+   * Returns whether the buffer's pages are still resident. Pages that the system has reclaimed read
+   * as zeros.
+   */
   private static boolean isResident(ByteBuffer released) {
     ByteBuffer all = released.duplicate().clear();
     boolean first = all.get(0) != 0;

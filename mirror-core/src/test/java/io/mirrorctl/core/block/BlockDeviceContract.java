@@ -26,11 +26,11 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
 /**
- * What every {@link BlockDevice} promises. A test class extends it and opens a fresh, writable
- * device of at least {@link #BYTES} bytes that reads as zeroes.
+ * The contract tests for every {@link BlockDevice}. A test class extends this class and opens a
+ * fresh, writable device of at least {@link #BYTES} bytes that reads as zeros.
  */
 public abstract class BlockDeviceContract {
-  /** The least size of the device under test. */
+  /** The minimum size of the device under test. */
   protected static final int BYTES = 48 << 20;
 
   private BlockDevice device;
@@ -278,7 +278,10 @@ public abstract class BlockDeviceContract {
     device.flush();
   }
 
-  /** Block b belongs to thread b mod threads, so every request has strangers on both sides. */
+  /**
+   * Runs one thread's random requests. Block b belongs to thread b mod threads, so every request
+   * has other threads' blocks on both sides.
+   */
   private Void churn(RandomGenerator random, int thread, int threads, int blocks, byte[] model)
       throws IOException {
     for (int i = 0; i < 150; i++) {
@@ -344,7 +347,7 @@ public abstract class BlockDeviceContract {
                   } catch (InterruptedIOException e) {
                     Thread.interrupted();
                   } catch (IOException e) {
-                    return; // the thread is gone then, and the test fails
+                    return; // The thread then exits, and the test fails.
                   }
                 }
               }));
@@ -401,15 +404,18 @@ public abstract class BlockDeviceContract {
     }
   }
 
-  // ---- for this suite and those that build on it
+  // Helpers for this suite and its subclasses
 
-  /** Has something below the device closed after it, the last one first. */
+  /**
+   * Registers a resource that the device depends on. Such resources are closed after the device, in
+   * reverse order.
+   */
   protected final <T extends Closeable> T closing(T resource) {
     resources.add(resource);
     return resource;
   }
 
-  /** The device of the running test. */
+  /** Returns the device of the running test. */
   protected final BlockDevice device() {
     return device;
   }
@@ -426,32 +432,35 @@ public abstract class BlockDeviceContract {
     device.write(offset, ByteBuffer.wrap(data), WriteOption.NONE);
   }
 
-  /** Bytes without a pattern, the same for the same seed. */
+  /** Returns pseudorandom bytes that depend only on the seed. */
   public static byte[] randomBytes(long seed, int length) {
     byte[] bytes = new byte[length];
     new Random(seed).nextBytes(bytes);
     return bytes;
   }
 
-  /** Asserts equality and, if there is none, says where, not what a megabyte looks like. */
+  /**
+   * Asserts that the arrays are equal. A failure reports the position of the difference instead of
+   * printing the arrays.
+   */
   public static void same(byte[] actual, byte[] expected) {
     assertThat(actual).hasSameSizeAs(expected);
     assertThat(Arrays.mismatch(actual, expected)).as("first byte that differs").isEqualTo(-1);
   }
 
-  /** Asserts that the request ends in a {@link DeviceException} of this kind. */
+  /** Asserts that the request throws a {@link DeviceException} of the given kind. */
   public static void refused(IoFailure failure, ThrowingCallable request) {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(request)
         .satisfies(e -> assertThat(e.failure()).isEqualTo(failure));
   }
 
-  /** What a thread of {@link #inParallel} does. */
+  /** The work of one thread of {@link #inParallel}. */
   protected interface Share {
     Void run(int thread) throws Exception;
   }
 
-  /** Runs the shares at once and fails if one of them fails. */
+  /** Runs the task on several threads concurrently, and fails if any of them fails. */
   protected static void inParallel(int threads, Share share) throws Exception {
     try (var executor = Executors.newFixedThreadPool(threads)) {
       List<Callable<Void>> shares = new ArrayList<>();

@@ -9,7 +9,9 @@ import org.junit.jupiter.api.Test;
 class BurstTest {
   private final List<String> told = new ArrayList<>();
 
-  /** The thread that tells of ends would be gone, and with it the ends of all later requests. */
+  /**
+   * Otherwise, the thread that reports completions would die, and no later request would complete.
+   */
   @Test
   void aTaskThatThrowsKeepsNobodyFromGoingOn() {
     Burst.of(() -> {

@@ -8,7 +8,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.List;
 
-/** Another process of this program that claims a device and holds it. */
+/** A separate process of this program that claims a device and holds the claim. */
 final class ClaimHolder implements Closeable {
   private final Process process;
   private final String answer;
@@ -19,9 +19,9 @@ final class ClaimHolder implements Closeable {
   }
 
   /**
-   * Starts the process and waits for its answer.
+   * Starts the process and waits for its response.
    *
-   * @param cluster empty to claim exclusively
+   * @param cluster the cluster name, or an empty string to claim the device exclusively
    */
   static ClaimHolder start(Path device, String cluster) throws IOException {
     List<String> command =
@@ -42,7 +42,7 @@ final class ClaimHolder implements Closeable {
     return new ClaimHolder(process, output.readLine());
   }
 
-  /** {@code held}, or why it was refused. */
+  /** Returns {@code held}, or the reason why the claim was refused. */
   String answer() {
     return answer;
   }
@@ -51,13 +51,13 @@ final class ClaimHolder implements Closeable {
     return process.pid();
   }
 
-  /** Kills the process as SIGKILL does. */
+  /** Kills the process with SIGKILL. */
   @Override
   public void close() {
     process.destroyForcibly().onExit().join();
   }
 
-  /** The other process. */
+  /** The entry point of the child process. */
   public static void main(String[] arguments) throws IOException {
     DeviceAccess access =
         arguments[1].isEmpty()
@@ -65,7 +65,7 @@ final class ClaimHolder implements Closeable {
             : new DeviceAccess.SharedBy(arguments[1]);
     try (var _ = FileDevice.open(Path.of(arguments[0]), access)) {
       System.out.println("held");
-      System.in.read(); // until the parent closes it, or dies
+      System.in.read(); // Wait until the parent closes standard input or dies.
     } catch (DeviceException e) {
       System.out.println(e.failure() + " " + e.getMessage());
     }

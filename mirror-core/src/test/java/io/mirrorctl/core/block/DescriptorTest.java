@@ -64,7 +64,9 @@ class DescriptorTest {
     assertThat(isOpen()).isFalse();
   }
 
-  /** The last to leave may be the thread that tells of the ends of all requests. */
+  /**
+   * The last thread to leave a call may be the one that reports the completions of all requests.
+   */
   @Test
   void whoWaitsClosesAndNotWhoLeaves() throws Exception {
     var closing = new CompletableFuture<Thread>();

@@ -39,7 +39,7 @@ class DeviceAccessTest {
     return FileDevice.open(file, access);
   }
 
-  // ---- within a process
+  // Within a process
 
   @Test
   void anExclusiveUserKeepsAllOthersOutUntilItCloses() throws Exception {
@@ -78,7 +78,7 @@ class DeviceAccessTest {
     open(EXCLUSIVE).close();
   }
 
-  /** POSIX locks of a process are all lost when it closes any descriptor of the file. */
+  /** A process loses all its POSIX locks on a file when it closes any descriptor of that file. */
   @Test
   void aClaimOutlivesOtherDescriptorsOfTheFile() throws Exception {
     try (var _ = open(EXCLUSIVE)) {
@@ -130,7 +130,7 @@ class DeviceAccessTest {
     }
   }
 
-  // ---- across processes
+  // Across processes
 
   @Test
   void anotherProcessIsKeptOutAndNamedAndItsDeathSetsFree() throws Exception {
@@ -146,7 +146,7 @@ class DeviceAccessTest {
     open(EXCLUSIVE).close();
   }
 
-  /** R25. */
+  /** Covers bug R25. */
   @Test
   void processesOfOneClusterShareAndOthersAreKeptOut() throws Exception {
     try (var other = ClaimHolder.start(file, "north/vol0")) {
@@ -167,7 +167,7 @@ class DeviceAccessTest {
     }
   }
 
-  // ---- QEMU
+  // QEMU
 
   @Test
   void aQemuThatWritesKeepsUsOut() throws Exception {
@@ -179,7 +179,7 @@ class DeviceAccessTest {
     try (var commands = qemu.outputWriter()) {
       commands.write("write 0 512\n");
       commands.flush();
-      qemu.inputReader().readLine(); // it has the file now
+      qemu.inputReader().readLine(); // QEMU has opened the file now.
       assertThatThrownBy(() -> open(EXCLUSIVE)).hasMessageContaining("(qemu-io)");
       refused(IoFailure.BUSY, () -> open(NORTH));
     }
@@ -200,7 +200,7 @@ class DeviceAccessTest {
     HostCommands.run("qemu-io", "-f", "raw", "-c", "write 0 512", file.toString());
   }
 
-  /** As a QEMU with share-rw=on: it writes, and lets others write. */
+  /** Behaves like QEMU with share-rw=on, which writes and allows others to write. */
   @Test
   void aQemuThatWouldShareIsNoCompanyEither() throws Exception {
     int qemu = Libc.open(file, Libc.O_RDWR);
@@ -213,7 +213,7 @@ class DeviceAccessTest {
     }
   }
 
-  /** As a QEMU that reads an image which must not change. */
+  /** Behaves like QEMU when it reads an image that must not change. */
   @Test
   void aQemuThatReadsKeepsAnExclusiveUserOut() throws Exception {
     int qemu = Libc.open(file, Libc.O_RDONLY);
@@ -225,7 +225,7 @@ class DeviceAccessTest {
     }
   }
 
-  // ---- block devices
+  // Block devices
 
   @Test
   void aClaimOfABlockDeviceWorksAsOnAFile() throws Exception {
@@ -310,7 +310,7 @@ class DeviceAccessTest {
   void whatLinuxHasStartedIsToBeStoppedThereAndKeptFromIt() {
     assertThat(Occupants.wayOut(List.of("md127")))
         .contains("mdadm --stop /dev/md127", "ARRAY <ignore> UUID=");
-    assertThat(Occupants.wayOut(List.of("dm-0"))).startsWith("give it free first");
+    assertThat(Occupants.wayOut(List.of("dm-0"))).startsWith("release it first");
   }
 
   @Test

@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Directories as Linux shows them below /sys/devices. */
+/** Uses directories that are laid out like those under /sys/devices in Linux. */
 class DiskQueueTest {
   private static final DiskQueue NOTHING = new DiskQueue(false, false, false, false);
   private static final DiskQueue WRITES = new DiskQueue(true, false, true, false);

@@ -8,7 +8,10 @@ import org.junit.jupiter.api.Test;
 class EndsTogetherTest {
   private final EndsTogether together = new EndsTogether();
 
-  /** Rounds in which so many requests are under way and so many ends come at a time; who waits. */
+  /**
+   * Runs rounds with the given numbers of requests in flight and of completions that arrive
+   * together, and returns the number of futile waits.
+   */
   private int inVain(int rounds, int requests, int coming) {
     int waits = 0;
     for (int i = 0; i < rounds; i++) {

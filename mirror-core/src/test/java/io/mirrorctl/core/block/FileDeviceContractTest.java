@@ -38,7 +38,10 @@ class FileDeviceContractTest {
     }
   }
 
-  /** No direct I/O, no hole punching: everything goes by the page cache and by writing. */
+  /**
+   * Without direct I/O or hole punching, all I/O goes through the page cache, and zeros are written
+   * explicitly.
+   */
   @Nested
   class OnAFileSystemThatCanDoNothing extends BlockDeviceContract {
     @TempDir Path directory;
@@ -53,7 +56,7 @@ class FileDeviceContractTest {
     }
   }
 
-  /** A server below the kernel's FUSE: direct, but nothing is known of its alignment. */
+  /** A FUSE server supports direct I/O, but its alignment requirements are unknown. */
   @Nested
   class OnFuse extends BlockDeviceContract {
     @TempDir Path directory;

@@ -28,10 +28,10 @@ class FileDeviceTest {
 
   @TempDir Path directory;
 
-  // ---- what can be opened
+  // What can be opened
 
   @Test
-  @Timeout(GiveUp.SECONDS) // opening a fifo would wait for a writer
+  @Timeout(GiveUp.SECONDS) // Opening a FIFO would wait for a writer.
   void onlyFilesAndBlockDevicesAreOpened() throws Exception {
     Path fifo = directory.resolve("fifo");
     HostCommands.run("mkfifo", fifo.toString());
@@ -100,7 +100,7 @@ class FileDeviceTest {
     }
   }
 
-  // ---- reading only
+  // Read-only access
 
   @Test
   void aDeviceOpenedToLookCannotBeChanged() throws Exception {
@@ -145,7 +145,7 @@ class FileDeviceTest {
     }
   }
 
-  // ---- sizes and allocation
+  // Sizes and allocation
 
   @Test
   void offsetsBeyondFourGigabytesAreReached() throws Exception {
@@ -206,7 +206,8 @@ class FileDeviceTest {
 
   @Test
   void fastZeroesAreRefusedWhereOnlyWritingWouldDo() throws Exception {
-    Path file = sparseFile(Path.of("/dev/shm"), MIB); // punches holes, cannot zero in place
+    // This file system punches holes but cannot zero in place.
+    Path file = sparseFile(Path.of("/dev/shm"), MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       device.writeZeroes(0, MIB, EnumSet.of(WriteOption.FAST_ONLY));
       refused(
@@ -221,7 +222,7 @@ class FileDeviceTest {
     }
   }
 
-  // ---- durability: the loop device below counts the flushes that reach it
+  // Durability: the underlying loop device counts the flushes that reach it.
 
   @Test
   void everyDurableChangeOfABlockDeviceReachesTheMedium() throws Exception {
@@ -244,7 +245,7 @@ class FileDeviceTest {
     Path image = sparseFile(directory, 64 * MIB);
     try (var mounted = MountedDirectory.ext4(image, Files.createDirectory(directory.resolve("m")));
         var device = FileDevice.open(sparseFile(mounted.path(), 16 * MIB), EXCLUSIVE)) {
-      // several times, since the file system's own journal is flushed now and then as well
+      // Repeat several times, because the file system also flushes its own journal occasionally.
       for (Callable<?> change : changesToBeDurable(device)) {
         long before = mounted.below().flushes();
         for (int i = 0; i < 4; i++) {
@@ -284,7 +285,7 @@ class FileDeviceTest {
         });
   }
 
-  // ---- errors
+  // Errors
 
   @Test
   void aFullHostFileSystemIsCalledSo() throws Exception {
@@ -344,7 +345,7 @@ class FileDeviceTest {
     }
   }
 
-  /** The kernel tells of a lost write once; asked again it says that all is well. */
+  /** The kernel reports a lost write only once, and a second flush succeeds. */
   @Test
   void inThePageCacheAFailedFlushIsRememberedForGood() throws Exception {
     Path image = sparseFile(directory, 4 * MIB);

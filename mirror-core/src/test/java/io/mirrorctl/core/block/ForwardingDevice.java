@@ -5,7 +5,10 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Set;
 
-/** A device that is another one in everything but what a test overrides. */
+/**
+ * A device that delegates everything to another device, except for the methods that a test
+ * overrides.
+ */
 public abstract class ForwardingDevice implements BlockDevice {
   private final BlockDevice device;
 

@@ -5,11 +5,14 @@ import java.io.InterruptedIOException;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 
-/** Runs programs of the host for tests. */
+/** Runs programs on the host for tests. */
 public final class HostCommands {
   private HostCommands() {}
 
-  /** What the program printed; fails with it if the program fails. */
+  /**
+   * Runs a program and returns its output. If the program fails, the exception contains that
+   * output.
+   */
   public static String run(String... command) throws IOException {
     Result result = tryToRun(command);
     if (result.exitCode() != 0) {
@@ -18,7 +21,7 @@ public final class HostCommands {
     return result.output();
   }
 
-  /** How a program ended. */
+  /** The exit status and output of a program. */
   record Result(int exitCode, String output) {}
 
   static Result tryToRun(String... command) throws IOException {

@@ -19,7 +19,10 @@ import org.opentest4j.TestAbortedException;
  * reports a wrapped exception as an error.
  */
 public final class HostNeeds {
-  /** Debian's Python modules belong to this interpreter, whichever comes first in the path. */
+  /**
+   * The interpreter to which Debian's Python modules belong, regardless of which one comes first on
+   * the PATH.
+   */
   public static final String PYTHON = "/usr/bin/python3";
 
   private HostNeeds() {}
@@ -66,7 +69,8 @@ public final class HostNeeds {
   }
 
   /** Requires a shared library, which then stays loaded. */
-  @SuppressWarnings("restricted") // only loading it shows that its dependencies exist too
+  @SuppressWarnings(
+      "restricted") // Only loading the library proves that its dependencies exist too.
   public static void requireLibrary(String name) {
     try {
       SymbolLookup _ = SymbolLookup.libraryLookup(name, Arena.global());

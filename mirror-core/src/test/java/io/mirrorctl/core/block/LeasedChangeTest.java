@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node stands still in the middle of a change that takes many calls. */
+/** Tests a node that stalls in the middle of a change that requires many system calls. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class LeasedChangeTest {
   private static final int MIB = 1 << 20;
@@ -25,7 +25,7 @@ class LeasedChangeTest {
 
   @TempDir Path directory;
 
-  /** Not valid any more as soon as the first byte of a file is zero. */
+  /** A lease that becomes invalid as soon as the first byte of a file is zero. */
   private static final class Lease implements IoLease {
     private final Path file;
     private final boolean comesBack;
@@ -62,7 +62,7 @@ class LeasedChangeTest {
     }
   }
 
-  /** Makes all of a file zeroes. */
+  /** An operation that zeroes a whole file. */
   private interface Change {
     void make(Path file, IoLease lease) throws IOException;
   }
@@ -78,7 +78,10 @@ class LeasedChangeTest {
     void run(LeasedDevice device) throws IOException;
   }
 
-  /** The file system in memory cannot zero in place, so that zeroes are written there. */
+  /**
+   * The operations under test. The in-memory file system cannot zero in place, so zeros are written
+   * explicitly there.
+   */
   private static final List<Change> CHANGES =
       List.of(
           (file, lease) -> on(file, lease, device -> device.writeZeroes(0, BYTES, KEEP)),
@@ -100,7 +103,7 @@ class LeasedChangeTest {
     assertThat(Arrays.mismatch(Files.readAllBytes(file), expected)).isEqualTo(-1);
   }
 
-  /** R7. */
+  /** Covers bug R7. */
   @Test
   void notAByteIsWrittenAnyMoreWhenTheLeaseHasEnded() throws Exception {
     for (Change change : CHANGES) {
@@ -135,7 +138,9 @@ class LeasedChangeTest {
     }
   }
 
-  /** Where a disk has no command for it, one call would last as long as writing them does. */
+  /**
+   * If a disk has no command for zeroing, a single call would take as long as writing the zeros.
+   */
   @Test
   void zeroesThatTheKernelMayHaveToWriteGoByPartsToo() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
@@ -152,7 +157,7 @@ class LeasedChangeTest {
     }
   }
 
-  /** As it does for a disk that has to put a dead node out first. */
+  /** A disk waits in this way when it must fence a dead node first. */
   @Test
   void theLeaseIsAskedAgainWhenTheDiskHasWaited() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
@@ -162,7 +167,8 @@ class LeasedChangeTest {
           @Override
           public void write(long offset, ByteBuffer from, Set<WriteOption> options)
               throws IOException {
-            Files.write(file, new byte[BYTES]); // another node, when this one is out
+            // Another node writes after this one has been removed from the cluster.
+            Files.write(file, new byte[BYTES]);
             super.write(offset, from, options);
           }
         };

@@ -23,7 +23,7 @@ class LeasedDeviceTest {
   private final TestLease lease = new TestLease();
   private final LeasedDevice device = new LeasedDevice(disk, lease);
 
-  /** A lease that is valid, or may come back, or is over for good. */
+  /** A lease that is valid, has expired but may be renewed, or has ended permanently. */
   private static final class TestLease implements IoLease {
     private enum State {
       VALID,
@@ -122,7 +122,8 @@ class LeasedDeviceTest {
   }
 
   /**
-   * R7: a request reaches the disk long after the lease was checked, or metadata without a check.
+   * Covers bug R7, in which a request reaches the disk long after the lease was checked, or
+   * metadata is written without a check.
    */
   @Test
   void nothingIsSubmittedWhenTheLeaseIsOver() {
@@ -179,7 +180,7 @@ class LeasedDeviceTest {
     assertThat(lease.late()).containsOnly("disk 1..2");
   }
 
-  /** R7. */
+  /** Covers bug R7. */
   @Test
   void aResultWaitsUntilTheLeaseIsBack() throws Exception {
     CountDownLatch begun = new CountDownLatch(1);

@@ -9,14 +9,14 @@ import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/** Transfers that nobody waits for keep to the lease as requests do. */
+/** Verifies that asynchronous transfers respect the lease in the same way as blocking requests. */
 class LeasedTransferTest {
   private final Lease lease = new Lease();
   private final List<Transfer> started = new ArrayList<>();
   private final List<Transfer.Outcome> outcomes = new ArrayList<>();
   private final LeasedDevice device = new LeasedDevice(new Starting(), lease);
 
-  /** Keeps what is started, for the test to end it. */
+  /** A device that holds started transfers until the test completes them. */
   private final class Starting extends ForwardingDevice {
     private Starting() {
       super(new SimDisk("disk", 1 << 20));
@@ -39,7 +39,7 @@ class LeasedTransferTest {
       if (over) {
         throw new DeviceException(IoFailure.CLOSED, "the lease is over");
       }
-      valid = true; // somebody has renewed it
+      valid = true; // The lease has been renewed.
     }
 
     @Override
@@ -123,7 +123,7 @@ class LeasedTransferTest {
     assertThat(device.isUnderWay()).isFalse();
   }
 
-  /** The node would wait for it before it lets others go on. */
+  /** Otherwise, the node would wait for the transfer before it lets other nodes continue. */
   @Test
   void whatCannotBeStartedIsNotCounted() {
     var broken =

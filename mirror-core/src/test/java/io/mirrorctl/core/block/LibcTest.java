@@ -8,7 +8,7 @@ import java.lang.foreign.ValueLayout;
 import org.junit.jupiter.api.Test;
 
 class LibcTest {
-  /** A multiple of every system's pages. */
+  /** A size that is a multiple of the page size on every system. */
   private static final int PAGES = 64 << 10;
 
   private static MemorySegment filled(Arena arena) {

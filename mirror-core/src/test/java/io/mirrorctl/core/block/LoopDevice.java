@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import java.util.List;
 import org.awaitility.Awaitility;
 
-/** A loop device of the kernel over a file; needs root. */
+/** A loop device backed by a file. Requires root. */
 public record LoopDevice(Path path) implements Closeable {
 
   /** Attaches the next free loop device with this logical sector size. */
@@ -17,7 +17,7 @@ public record LoopDevice(Path path) implements Closeable {
     return attach("--direct-io=on", "--sector-size", size, file.toString());
   }
 
-  /** Attaches the next free loop device for reading only. */
+  /** Attaches the next free loop device in read-only mode. */
   static LoopDevice readOnlyOver(Path file) throws IOException {
     return attach("--read-only", file.toString());
   }
@@ -31,7 +31,7 @@ public record LoopDevice(Path path) implements Closeable {
       try {
         return new LoopDevice(Path.of(HostCommands.run(command)));
       } catch (IOException e) {
-        // another process may take the free device between the question and the attachment
+        // Another process may take the free device between the query and the attachment.
         if (attempt == 5 || !e.getMessage().contains("busy")) {
           throw e;
         }
@@ -39,7 +39,7 @@ public record LoopDevice(Path path) implements Closeable {
     }
   }
 
-  /** Flushes that the kernel has sent to the device since it was attached. */
+  /** Returns the number of flushes that the kernel has sent to the device since it was attached. */
   long flushes() throws IOException {
     Path statistics = Path.of("/sys/block", path.getFileName().toString(), "stat");
     List<String> fields = List.of(Files.readString(statistics).strip().split(" +"));
@@ -47,8 +47,8 @@ public record LoopDevice(Path path) implements Closeable {
   }
 
   /**
-   * Detaches the file and waits until the kernel has let go of it. Another process may have the
-   * device by then.
+   * Detaches the file and waits until the kernel has released it. Another process may have reused
+   * the device by then.
    */
   @Override
   public void close() throws IOException {
@@ -59,7 +59,7 @@ public record LoopDevice(Path path) implements Closeable {
         .until(() -> !attachedFile().equals(file));
   }
 
-  /** Nothing if there is none. */
+  /** Returns the backing file, or an empty string if there is none. */
   private String attachedFile() {
     return Occupants.text(
         Path.of("/sys/block", path.getFileName().toString(), "loop/backing_file"));

@@ -45,7 +45,7 @@ class LostWritesTest {
     user.flush();
   }
 
-  /** Who is to repeat a flush is told by the next one. */
+  /** If a caller must repeat its flush, the next flush reports the loss. */
   @Test
   void aLossIsNotTakenForToldByAFlushThatIsRepeated() throws IOException {
     disk.inject(SimFault.flushes(IoFailure.BUSY));

@@ -10,7 +10,7 @@ import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
 import org.junit.jupiter.api.Test;
 
-/** Answers to DM_TABLE_STATUS, laid out as {@code linux/dm-ioctl.h} says. */
+/** Tests the parsing of responses to DM_TABLE_STATUS, laid out as in {@code linux/dm-ioctl.h}. */
 class MappedDeviceTest {
   private static final int HEADER_BYTES = 312;
   private static final int SPEC_BYTES = 40;

@@ -6,17 +6,20 @@ import java.io.IOException;
 import java.nio.file.Path;
 import org.awaitility.Awaitility;
 
-/** A file system mounted for a test; needs root. */
+/** A file system that is mounted for a test. Requires root. */
 record MountedDirectory(Path path, LoopDevice below) implements Closeable {
 
-  /** A file system without direct I/O, hole punching or anything else. */
+  /**
+   * Mounts a file system that supports neither direct I/O, hole punching nor any other optional
+   * feature.
+   */
   static MountedDirectory ramfs(Path directory) throws Exception {
     HostNeeds.requireRoot();
     HostCommands.run("mount", "-t", "ramfs", "none", directory.toString());
     return new MountedDirectory(directory, null);
   }
 
-  /** An ext4 file system of this size on a loop device over {@code image}, which is sparse. */
+  /** Mounts an ext4 file system on a loop device backed by the sparse file {@code image}. */
   static MountedDirectory ext4(Path image, Path directory) throws Exception {
     HostCommands.run("mkfs.ext4", "-q", "-m", "0", "-E", "lazy_itable_init=0", image.toString());
     LoopDevice loop = LoopDevice.over(image, 512);
@@ -39,7 +42,10 @@ record MountedDirectory(Path path, LoopDevice below) implements Closeable {
     }
   }
 
-  /** Whether it is unmounted now; not while the kernel still closes a file that lies there. */
+  /**
+   * Tries to unmount the file system and returns whether that succeeded. It fails while the kernel
+   * is still closing a file there.
+   */
   private boolean unmounted() throws IOException {
     HostCommands.Result result = HostCommands.tryToRun("umount", path.toString());
     if (result.exitCode() != 0 && !result.output().contains("busy")) {

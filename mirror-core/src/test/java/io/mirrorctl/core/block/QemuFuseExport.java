@@ -12,8 +12,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A file whose reads and writes are served by qemu-storage-daemon through FUSE, from an image and
- * with the errors that QEMU's blkdebug driver puts in. Needs root and qemu-storage-daemon.
+ * A file that qemu-storage-daemon serves through FUSE from an image, with errors injected by QEMU's
+ * blkdebug driver. Requires root and qemu-storage-daemon.
  */
 final class QemuFuseExport implements Closeable {
   private final Path path;
@@ -25,12 +25,13 @@ final class QemuFuseExport implements Closeable {
   }
 
   /**
-   * An error of the export.
+   * An error to inject.
    *
-   * @param operation as blkdebug calls it: read, write, write-zeroes, discard, flush
-   * @param sector of 512 bytes; a negative one stands for any
-   * @param errno as Linux numbers it
-   * @param once whether only the first such request fails
+   * @param operation the blkdebug name of the operation: read, write, write-zeroes, discard or
+   *     flush
+   * @param sector the 512-byte sector; a negative value matches any sector
+   * @param errno the Linux error number
+   * @param once whether only the first matching request fails
    */
   record Fault(String operation, long sector, int errno, boolean once) {
     Fault(String operation, long sector, int errno) {
@@ -38,7 +39,7 @@ final class QemuFuseExport implements Closeable {
     }
   }
 
-  /** Serves the image, which is raw, at {@code mountPoint}, a file that is made here. */
+  /** Serves the raw image at {@code mountPoint}, a file that this method creates. */
   static QemuFuseExport of(Path image, Path mountPoint, Fault... faults) throws IOException {
     HostNeeds.requirePrograms("qemu-storage-daemon", "fusermount3");
     StringBuilder debug = new StringBuilder("driver=blkdebug,node-name=debug,image=file");
@@ -69,12 +70,12 @@ final class QemuFuseExport implements Closeable {
     return new QemuFuseExport(mountPoint, server);
   }
 
-  /** The exported file. */
+  /** Returns the exported file. */
   Path path() {
     return path;
   }
 
-  /** Kills the server as a crash would: the file answers ENOTCONN from then on. */
+  /** Kills the server to simulate a crash. Requests to the file then fail with ENOTCONN. */
   void kill() {
     server.destroyForcibly().onExit().join();
   }
@@ -90,6 +91,7 @@ final class QemuFuseExport implements Closeable {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("waiting for the end of qemu-storage-daemon");
     }
-    HostCommands.tryToRun("fusermount3", "-u", "-q", path.toString()); // left behind by a kill
+    // A killed server leaves its mount behind.
+    HostCommands.tryToRun("fusermount3", "-u", "-q", path.toString());
   }
 }

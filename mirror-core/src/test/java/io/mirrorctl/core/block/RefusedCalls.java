@@ -8,9 +8,9 @@ import java.util.Arrays;
 import java.util.Map;
 
 /**
- * A program on a host that refuses Linux AIO to it, as the seccomp profile of a container may. The
- * first argument says how, as in {@code io_setup=EPERM,io_submit=EPERM}; the program's main class
- * and arguments follow.
+ * Runs a program with Linux AIO system calls denied, as the seccomp profile of a container may do.
+ * The first argument specifies the failures, as in {@code io_setup=EPERM,io_submit=EPERM}. The
+ * program's main class and arguments follow.
  */
 public final class RefusedCalls {
   private static final boolean ARM = System.getProperty("os.arch").equals("aarch64");
@@ -22,7 +22,7 @@ public final class RefusedCalls {
           "io_submit", Syscall.IO_SUBMIT,
           "io_getevents", Syscall.IO_GETEVENTS);
 
-  // of linux/prctl.h, linux/seccomp.h and linux/filter.h
+  // Constants from linux/prctl.h, linux/seccomp.h and linux/filter.h
   private static final int NO_NEW_PRIVILEGES = 38;
   private static final int SET_MODE_FILTER = 1;
   private static final int ALL_THREADS = 1;
@@ -41,11 +41,11 @@ public final class RefusedCalls {
         .invoke(null, (Object) Arrays.copyOfRange(arguments, 2, arguments.length));
   }
 
-  /** From now on a system call fails, in all threads and for good. */
+  /** Makes a system call fail permanently in all threads. */
   private static void refuse(String name, String errno) {
     int error = -Errno.valueOf(errno).result();
     long[] filter = {
-      statement(LOAD, 0, 0), // the number of the call
+      statement(LOAD, 0, 0), // Load the system call number.
       statement(JUMP_IF_EQUAL, 1, NUMBERS.get(name)),
       statement(RETURN, 0, FAIL | error),
       statement(RETURN, 0, ALLOW)
@@ -61,9 +61,9 @@ public final class RefusedCalls {
   }
 
   /**
-   * A {@code struct sock_filter}.
+   * Encodes a {@code struct sock_filter}.
    *
-   * @param otherwise how many statements a jump that is not taken leaves out
+   * @param otherwise the number of statements to skip if the condition of a jump is false
    */
   private static long statement(int code, int otherwise, int value) {
     return code | (long) otherwise << 24 | (long) value << 32;

@@ -62,7 +62,7 @@ class ReservedDiskTest {
     ReservedDisk a = open("a", 1, 5);
     ReservedDisk b = open("b", 2, 6);
     KernelDisk stranger = lun.path("c", Runnable::run);
-    write(stranger); // nothing of the cluster is there yet
+    write(stranger); // The cluster has not registered with the disk yet.
     write(a);
     write(b);
 
@@ -91,7 +91,7 @@ class ReservedDiskTest {
     ReservedDisk a = open("a", 1, 5);
     write(a);
     ReservedDisk b = open("b", 2, 6);
-    open("a", 1, 7); // its process had died, and the key stayed
+    open("a", 1, 7); // The node's process had died, and its key remained.
 
     b.fence(Map.of(1, 5L));
 
@@ -112,7 +112,7 @@ class ReservedDiskTest {
     write(lun.path("c", Runnable::run));
   }
 
-  /** Its key goes first, and what it had sent is ended after that. */
+  /** The node's key is removed first, and its outstanding commands are aborted afterwards. */
   @Test
   void aNodeIsNotFencedWhileAnotherOneIsStillPuttingItOut() throws Exception {
     var commands = new AtomicInteger();
@@ -147,7 +147,7 @@ class ReservedDiskTest {
     assertThat(over).isTrue();
   }
 
-  /** It may have slept, and wake up when all others have gone. */
+  /** The node may have been suspended, and may resume after all other nodes have left. */
   @Test
   void aFencedNodeCannotWriteAfterAllOthersHaveLeft() throws Exception {
     ReservedDisk a = open("a", 1, 5);

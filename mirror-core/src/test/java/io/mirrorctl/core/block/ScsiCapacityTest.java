@@ -7,11 +7,11 @@ import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 import org.junit.jupiter.api.Test;
 
-@SuppressWarnings("restricted") // follows the addresses that the kernel would
+@SuppressWarnings("restricted") // The test dereferences the addresses, as the kernel would.
 class ScsiCapacityTest {
   private static final int CHECK_CONDITION = 2;
 
-  /** A disk that answers READ CAPACITY (16) with this in byte 14. */
+  /** Returns a disk that responds to READ CAPACITY (16) with the given value in byte 14. */
   private static DiskCalls disk(int provisioning) {
     return (request, header) -> {
       assertThat(request).isEqualTo(ScsiQuestion.SG_IO);

@@ -6,7 +6,10 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
-/** Reads and writes by {@link BlockDevice#start}, as far as the device below takes that way. */
+/**
+ * A device that reads and writes through {@link BlockDevice#start} whenever the underlying device
+ * accepts that.
+ */
 public final class StartingDevice extends ForwardingDevice {
   private final BlockDevice device;
 
@@ -49,7 +52,10 @@ public final class StartingDevice extends ForwardingDevice {
     }
   }
 
-  /** Whether it was started and is done; else it has to go the ordinary way. */
+  /**
+   * Returns whether the transfer was started and has completed. If not, the request must use the
+   * blocking path.
+   */
   private boolean isDone(
       long offset, ByteBuffer buffer, Transfer transfer, CompletableFuture<Transfer.Outcome> end)
       throws IOException {

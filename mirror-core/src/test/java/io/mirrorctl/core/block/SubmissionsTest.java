@@ -97,7 +97,7 @@ class SubmissionsTest extends TransferContract {
     assertThat(loop.flushes()).isEqualTo(before + 1);
   }
 
-  /** The kernel tells of lost writes once: the same flush, tried again, would be good. */
+  /** The kernel reports lost writes only once, so a retry of the same flush would succeed. */
   @ParameterizedTest
   @EnumSource(
       value = Errno.class,
@@ -125,7 +125,7 @@ class SubmissionsTest extends TransferContract {
     return FileDevice.open(sparseFile(in, BLOCK * BLOCKS), new DeviceAccess.Exclusive());
   }
 
-  /** A file system that is frozen would hold the thread. */
+  /** A frozen file system would block the thread. */
   @Test
   void filesAreWrittenOnlyByThreadsThatMayWait() throws Exception {
     try (FileDevice other = file(Files.createDirectory(directory.resolve("other")))) {
@@ -148,7 +148,7 @@ class SubmissionsTest extends TransferContract {
     }
   }
 
-  /** The batch's thread stands in the kernel until the file system thaws. */
+  /** The batch's thread blocks in the kernel until the file system is thawed. */
   @ParameterizedTest
   @CsvSource({"false, false", "false, true", "true, false", "true, true"})
   void whatGoesToOtherDisksIsDoneWhileAFileSystemIsFrozen(boolean otherFirst, boolean tells)
@@ -157,7 +157,8 @@ class SubmissionsTest extends TransferContract {
     Path mountPoint = Files.createDirectory(directory.resolve("m"));
     Path others = Files.createDirectory(directory.resolve("other"));
     try (var mounted = MountedDirectory.ext4(image, mountPoint);
-        FileDevice first = file(otherFirst ? others : mounted.path()); // goes to the kernel first
+        // This device's request is submitted to the kernel first.
+        FileDevice first = file(otherFirst ? others : mounted.path());
         FileDevice second = file(otherFirst ? mounted.path() : others)) {
       FileDevice frozen = otherFirst ? second : first;
       FileDevice other = otherFirst ? first : second;
@@ -239,7 +240,7 @@ class SubmissionsTest extends TransferContract {
   @Test
   void whoWaitsForItsOwnRequestsTellsOfTheirEnds() throws Exception {
     List<Thread> tellers = new CopyOnWriteArrayList<>();
-    do { // another thread takes over if the disk is slow
+    do { // Another thread takes over if the disk is slow.
       tellers.clear();
       var over = new CountDownLatch(2);
       for (int i = 0; i < 2; i++) {
@@ -261,7 +262,7 @@ class SubmissionsTest extends TransferContract {
   void whoKeepsManyUnderWayTellsOfTheirEndsItself() throws Exception {
     List<Thread> tellers = new CopyOnWriteArrayList<>();
     int writes = 16;
-    do { // another thread takes over if the disk is slow
+    do { // Another thread takes over if the disk is slow.
       tellers.clear();
       var over = new CountDownLatch(writes);
       Transfer write =
@@ -339,7 +340,7 @@ class SubmissionsTest extends TransferContract {
     }
   }
 
-  /** Else an array would take the slow disk for a hanging one, too, and fail both. */
+  /** Otherwise, an array would also treat the slow disk as hung, and would fail both disks. */
   @Test
   void theEndOnASlowDiskIsToldWhileAnotherHangs() throws Exception {
     try (var slow = new FreezingDisk("slow");
@@ -358,7 +359,7 @@ class SubmissionsTest extends TransferContract {
     }
   }
 
-  /** A block device whose data lies on a file system that can be frozen. */
+  /** A block device backed by a file system that can be frozen. */
   private final class FreezingDisk implements Closeable {
     private final MountedDirectory mounted;
     private final LoopDevice loop;
@@ -407,7 +408,10 @@ class SubmissionsTest extends TransferContract {
     assertThat(told).containsExactly("first", "second", "afterwards", "afterwards");
   }
 
-  /** An Error would keep the process from all I/O for good, as the class had not been set up. */
+  /**
+   * An Error would permanently prevent all I/O in the process, because the class would fail to
+   * initialize.
+   */
   @Test
   void withoutAThreadThereIsNone() {
     Env system = Env.system();

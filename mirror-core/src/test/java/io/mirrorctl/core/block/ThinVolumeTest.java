@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Tables as {@code dmsetup table} shows them. */
+/** Uses tables in the format of {@code dmsetup table}. */
 class ThinVolumeTest {
   private static final String POOL = "thin-pool 7:0 7:1 128 0 ";
 
@@ -79,7 +79,7 @@ class ThinVolumeTest {
   @Test
   void whatCannotBeToldIsNone() {
     assertThat(isOne(1)).isFalse();
-    table(1, "thin 253:0 1"); // its pool does not answer
+    table(1, "thin 253:0 1"); // The volume's pool does not respond.
     assertThat(isOne(1)).isFalse();
     table(1, "thin pool 1");
     assertThat(isOne(1)).isFalse();

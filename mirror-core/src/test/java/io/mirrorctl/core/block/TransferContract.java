@@ -25,8 +25,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * What every device promises that begins transfers by {@link BlockDevice#start}. A test class
- * extends it and opens a fresh, writable device of at least {@link #BLOCKS} blocks.
+ * The contract tests for every device that starts transfers through {@link BlockDevice#start}. A
+ * test class extends this class and opens a fresh, writable device of at least {@link #BLOCKS}
+ * blocks.
  */
 public abstract class TransferContract {
   protected static final int BLOCK = 4096;
@@ -62,13 +63,16 @@ public abstract class TransferContract {
     }
   }
 
-  /** Has something below the device closed after it, the last one first. */
+  /**
+   * Registers a resource that the device depends on. Such resources are closed after the device, in
+   * reverse order.
+   */
   protected final <T extends Closeable> T closing(T resource) {
     resources.add(resource);
     return resource;
   }
 
-  /** The device of the running test. */
+  /** Returns the device of the running test. */
   protected final BlockDevice device() {
     return device;
   }
@@ -81,7 +85,9 @@ public abstract class TransferContract {
     return batch;
   }
 
-  /** What came of the transfers made by {@link #read} and {@link #write}, in order. */
+  /**
+   * Returns the outcomes of the transfers created by {@link #read} and {@link #write}, in order.
+   */
   protected final BlockingQueue<Transfer.Outcome> outcomes() {
     return outcomes;
   }
@@ -156,7 +162,10 @@ public abstract class TransferContract {
     assertThat(back.flip()).isEqualTo(filled(BLOCK, 5));
   }
 
-  /** Threads with a batch each; places go round many times, and ends come in any order. */
+  /**
+   * Each thread has its own batch. Queue entries are reused many times, and completions arrive in
+   * any order.
+   */
   @Test
   void manyThreadsGetBackWhatTheyWroteLast() throws Exception {
     int threads = 4;

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Over a file, whose holes stand for storage that was given back. */
+/** Uses a file whose holes represent deallocated storage. */
 class TrimAllocationTest {
   private static final int BYTES = 5 << 18;
   private static final int SECTOR = 512;

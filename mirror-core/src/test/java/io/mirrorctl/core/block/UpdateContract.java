@@ -12,14 +12,17 @@ import java.util.function.Consumer;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** What every device promises that offers {@link BlockDevice#update}. */
+/** The contract tests for every device that supports {@link BlockDevice#update}. */
 public abstract class UpdateContract extends BlockDeviceContract {
   private static final BlockDevice.Update NOT_ASKED =
       _ -> {
         throw new AssertionError("asked");
       };
 
-  /** Bytes of a number in these tests, a whole block if the device wants that. */
+  /**
+   * The size in bytes of a counter in these tests, which is a whole block if the device requires
+   * that.
+   */
   private int cell;
 
   @BeforeEach
@@ -84,7 +87,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
                     WriteOption.NONE))
         .hasMessage("changed my mind");
     same(read(0, data.length), data);
-    write(cell, data); // nobody has the range
+    write(cell, data); // The range is not locked.
   }
 
   @Test
@@ -122,8 +125,9 @@ public abstract class UpdateContract extends BlockDeviceContract {
   }
 
   /**
-   * Some count in a cell each, in the same sectors as others' plain writes. All count in the last
-   * one, whose two halves are also written together, and are never seen to differ.
+   * Some threads each increment their own cell, in the same sectors as other threads' plain writes.
+   * All threads increment the last cell, whose two halves are also written together and must never
+   * be seen to differ.
    */
   @Test
   void noUpdateIsLostWhoeverWritesBesideIt() throws Exception {

@@ -16,7 +16,7 @@ import java.util.stream.LongStream;
 import org.junit.jupiter.api.Test;
 
 class ChecksumTableTest {
-  /** Pages of four, four and two values. */
+  /** An area whose pages hold four, four and two values. */
   private static final ChecksumArea AREA = new ChecksumArea(10 * BLOCK_BYTES + 512, 1, 4);
 
   private static final Page STORED = new Page(7, ImmutableIntArray.of(11, 12, 13, 14));
@@ -89,7 +89,7 @@ class ChecksumTableTest {
     assertThat(firstPage()).containsExactly(31, 12, 13, 14);
 
     table.forget(blocks(0, 1));
-    table.note(values(0, 41)); // as many notes as the draft has seen
+    table.note(values(0, 41)); // The page now has as many notes as the draft has seen.
     table.stored(before);
     assertThat(firstPage()).containsExactly(41, NONE, NONE, NONE);
   }

@@ -63,7 +63,7 @@ class AwaitTest {
     assertThatThrownBy(() -> Await.answer(never, "joining"))
         .isInstanceOf(InterruptedIOException.class)
         .hasMessage("interrupted: joining");
-    // the interrupt is still set
+    // The interrupt flag is still set.
     assertThatThrownBy(() -> Await.interruptibly(never, "joining"))
         .isInstanceOf(InterruptedException.class);
   }

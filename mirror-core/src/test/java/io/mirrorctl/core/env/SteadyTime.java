@@ -8,13 +8,13 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The time for code with short leases or timeouts: it stands still while the process does, so that
- * a machine that halts for seconds does not end them.
+ * A clock for code with short leases or timeouts. It stops while the process is stalled, so that a
+ * machine that pauses for several seconds does not make them expire.
  */
 public final class SteadyTime extends Ticker implements InstantSource {
   private static final long STEP_MILLIS = 10;
 
-  /** What a step counts at most. */
+  /** The maximum time that a single step adds to the clock. */
   private static final long LONGEST_NANOS = TimeUnit.MILLISECONDS.toNanos(10 * STEP_MILLIS);
 
   private static final SteadyTime OF_PROCESS = new SteadyTime();
@@ -38,7 +38,7 @@ public final class SteadyTime extends Ticker implements InstantSource {
 
   private SteadyTime() {}
 
-  /** The machine's threads and chance, with this time. */
+  /** Returns an environment with real threads and randomness, and with this clock. */
   public static Env env() {
     Env system = Env.system();
     return new Env(OF_PROCESS, OF_PROCESS, system.random(), system.io(), system.timer());

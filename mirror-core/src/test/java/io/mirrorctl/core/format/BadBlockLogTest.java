@@ -91,7 +91,7 @@ class BadBlockLogTest {
     assertThat(decode(entries(((1 << 20) - 4L) << 10 | 5), 0))
         .isEqualTo(
             new BadBlockLogRead.Corrupt(
-                "bad block entry 0", "a place on the device", "1048572+5, shift 0"));
+                "bad block entry 0", "a range within the device", "1048572+5, shift 0"));
     assertThat(decode(entries(((1 << 20) - 4L) << 10 | 4), 0))
         .isInstanceOf(BadBlockLogRead.Valid.class);
     assertThat(decode(entries(((1 << 17) - 4L) << 10 | 4), 3))
@@ -103,7 +103,7 @@ class BadBlockLogTest {
                 assertThat(c.toString())
                     .isEqualTo(
                         "bad-block log is corrupt: bad block entry 0 is 131068+5, shift 3, expected"
-                            + " a place on the device"));
+                            + " a range within the device"));
     assertThat(decode(entries(-2), 0)).isInstanceOf(BadBlockLogRead.Corrupt.class);
     assertThat(decode(entries(1L << 62 | 1), 53)).isInstanceOf(BadBlockLogRead.Corrupt.class);
     assertThat(decode(entries(), 53)).isEqualTo(new BadBlockLogRead.Valid(BadBlockLog.EMPTY));

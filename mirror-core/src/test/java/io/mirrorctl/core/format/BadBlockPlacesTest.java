@@ -81,7 +81,7 @@ class BadBlockPlacesTest {
     }
   }
 
-  /** On disks that mdadm adds to a clustered array. */
+  /** This applies to disks that mdadm adds to a clustered array. */
   @ParameterizedTest
   @CsvFileSource(resources = "/golden/mdadm-layouts.csv", numLinesToSkip = 2)
   void mdadmPutsNoLogThere(

@@ -15,7 +15,7 @@ class BitmapGeometryTest {
 
   @ParameterizedTest
   @CsvSource({
-    // sectors, chunk bytes, chunks, stride
+    // Columns: sectors, chunk bytes, chunks, stride
     "30720, 512, 30720, 4096",
     "30721, 512, 30721, 8192",
     "3932159, 65536, 30720, 4096",
@@ -76,7 +76,7 @@ class BitmapGeometryTest {
     assertThat(geometry.isSupported()).isFalse();
     assertThat(geometry.tooManyChunks())
         .isEqualTo(
-            "a bitmap of 32212254720 chunks is not supported, at most 268435456 are: take chunks"
+            "a bitmap of 32212254720 chunks is not supported, the maximum is 268435456: use chunks"
                 + " of at least 65536 bytes");
     assertThatIllegalArgumentException()
         .isThrownBy(geometry::requireSupported)

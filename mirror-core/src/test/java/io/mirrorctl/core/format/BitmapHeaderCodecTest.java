@@ -80,7 +80,7 @@ class BitmapHeaderCodecTest {
 
   @ParameterizedTest
   @CsvSource({
-    // offset, bytes, value, field
+    // Columns: offset, bytes, value, field
     "0, 4, 0, magic",
     "0, 4, 0x6D746963, magic",
     "4, 4, 0, version",

@@ -15,7 +15,7 @@ import java.util.UUID;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 
-/** The bytes here are written by hand from docs/reference/formats.md. */
+/** The bytes in these tests are written out literally, following docs/reference/formats.md. */
 class ChecksumCodecTest {
   private static final UUID ARRAY = Samples.ARRAY;
   private static final long BYTES = 200_000_000_512L;
@@ -31,7 +31,7 @@ class ChecksumCodecTest {
 
   private static ByteBuffer encoded(Consumer<ByteBuffer> encoder) {
     ByteBuffer block = ByteBuffer.allocate(4096);
-    Arrays.fill(block.array(), (byte) 0xA5); // what a pooled buffer may hold
+    Arrays.fill(block.array(), (byte) 0xA5); // Simulate leftover data in a pooled buffer.
     encoder.accept(block);
     return block;
   }

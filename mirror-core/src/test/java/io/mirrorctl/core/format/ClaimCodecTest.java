@@ -28,7 +28,7 @@ class ClaimCodecTest {
   private static ByteBuffer encoded(ClaimBlock block) {
     ByteBuffer bytes = ByteBuffer.allocate(ClaimArea.BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     for (int i = 0; i < bytes.capacity(); i++) {
-      bytes.put(i, (byte) 0xA5); // what a pooled buffer may hold
+      bytes.put(i, (byte) 0xA5); // Simulate leftover data in a pooled buffer.
     }
     ClaimCodec.encodeInto(bytes, block);
     return bytes;
@@ -40,7 +40,8 @@ class ClaimCodecTest {
     assertThat(StandardCharsets.US_ASCII.decode(bytes.slice(0, 16)).toString())
         .isEqualTo("mirrorctl claim\n");
     assertThat(bytes.getInt(16)).isEqualTo(1);
-    assertThat(bytes.getInt(24)).isEqualTo(0x5b427f44); // 44 7f 42 5b: bytes in their order
+    // The bytes in on-disk order are 44 7f 42 5b.
+    assertThat(bytes.getInt(24)).isEqualTo(0x5b427f44);
     assertThat(bytes.getInt(40)).isEqualTo(0x33221100);
     assertThat(bytes.getLong(56)).isEqualTo(17);
     assertThat(bytes.getLong(64)).isEqualTo(42);
@@ -88,7 +89,8 @@ class ClaimCodecTest {
         bytes.put(at, (byte) (bytes.get(at) ^ 1 << random.nextInt(8)));
       }
       ClaimRead read = ClaimCodec.decode(bytes, 3);
-      if (!bytes.equals(encoded(block("cluster", "node")))) { // two changes may undo each other
+      if (!bytes.equals(
+          encoded(block("cluster", "node")))) { // Two changes may cancel each other out.
         assertThat(read).as("seed %d round %d", seed, round).isNotInstanceOf(ClaimRead.Valid.class);
       }
     }

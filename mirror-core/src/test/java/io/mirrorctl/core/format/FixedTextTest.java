@@ -48,9 +48,9 @@ class FixedTextTest {
         .withMessageContaining("longer than 8 bytes");
     assertThatIllegalArgumentException()
         .isThrownBy(() -> FixedText.put(buffer, 0, 8, "a\uD83D"))
-        .withMessageContaining("half of a character");
+        .withMessageContaining("an unpaired surrogate");
     assertThatIllegalArgumentException()
         .isThrownBy(() -> FixedText.put(buffer, 0, 8, "\uDC41"))
-        .withMessageContaining("half of a character");
+        .withMessageContaining("an unpaired surrogate");
   }
 }

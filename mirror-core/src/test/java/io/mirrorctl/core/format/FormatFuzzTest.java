@@ -14,7 +14,7 @@ import java.util.zip.CRC32C;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What stands on members, whoever wrote it. */
+/** Fuzzes the parsers of on-disk structures, which any program may have written. */
 class FormatFuzzTest {
   private static final long DEVICE_SECTORS = 1 << 20;
   private static final int HEAD_BYTES = 32768;
@@ -25,7 +25,7 @@ class FormatFuzzTest {
     return FuzzTests.of(FormatFuzzTest.class);
   }
 
-  /** A superblock, once as it is and once with the right checksum. */
+  /** Parses a superblock, once unchanged and once with a corrected checksum. */
   static void superblock(byte[] input) {
     ByteBuffer block = littleEndian(Arrays.copyOf(input, SuperblockCodec.BLOCK_BYTES));
     read(block);
@@ -55,7 +55,7 @@ class FormatFuzzTest {
     }
   }
 
-  /** A log behind the byte that is its shift. */
+  /** Parses a bad-block log. The first byte of the input is its shift. */
   static void badBlockLog(byte[] input) {
     if (input.length == 0) {
       return;
@@ -72,7 +72,7 @@ class FormatFuzzTest {
     }
   }
 
-  /** A claim of slot 1, once as it is and once with the right checksum. */
+  /** Parses a claim of slot 1, once unchanged and once with a corrected checksum. */
   static void claim(byte[] input) {
     ByteBuffer block = littleEndian(Arrays.copyOf(input, ClaimCodec.BYTES));
     readClaim(block);
@@ -90,7 +90,7 @@ class FormatFuzzTest {
     }
   }
 
-  /** A label, marks or a page of checksums, once as it is and once with the right checksum. */
+  /** Parses a checksum label, marks or page, once unchanged and once with a corrected checksum. */
   static void checksums(byte[] input) {
     ByteBuffer block = littleEndian(Arrays.copyOf(input, PAGE));
     readChecksums(block);
@@ -99,7 +99,7 @@ class FormatFuzzTest {
     readChecksums(block.putInt(20, (int) crc.getValue()));
   }
 
-  /** The fields of a damage record, behind a valid header and with the right checksum. */
+  /** Parses the fields of a damage record, after a valid header and with a correct checksum. */
   static void damageRecord(byte[] input) {
     var array = new UUID(1, 2);
     ByteBuffer block =
@@ -116,7 +116,10 @@ class FormatFuzzTest {
                 .contains(stored));
   }
 
-  /** It is asked for what it says of itself, so that any size and index get through. */
+  /**
+   * Reads the block with the expectations taken from the block itself, so that any size and index
+   * is accepted.
+   */
   private static void readChecksums(ByteBuffer block) {
     UUID array = MdUuid.at(block, 24);
     long bytes = block.getLong(40);
@@ -145,8 +148,8 @@ class FormatFuzzTest {
   }
 
   /**
-   * All of a member: the first eight bytes are the sectors of the device, what follows stands from
-   * 4096 on.
+   * Parses a whole member. The first eight bytes are the device's size in sectors, and the rest is
+   * its content from offset 4096.
    */
   static void member(byte[] input) throws IOException {
     if (input.length < Long.BYTES) {

@@ -9,7 +9,10 @@ import java.nio.charset.StandardCharsets;
 import java.util.HexFormat;
 import java.util.List;
 
-/** Bytes written down by hand: lines of offset, hexadecimal bytes and a comment; the rest is 0. */
+/**
+ * Parses a literal test vector. Each line has an offset, hexadecimal bytes and a comment. All other
+ * bytes are 0.
+ */
 final class GoldenVector {
   private static final Splitter LINES = Splitter.on('\n').omitEmptyStrings();
   private static final Splitter FIELDS =

@@ -10,15 +10,15 @@ import org.tukaani.xz.XZInputStream;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Member images written by a Linux kernel, with what is known about them. */
+/** A set of member images written by a Linux kernel, with the known facts about them. */
 public record KernelFixture(String name) {
   private static final String ROOT = "/kernel/fixtures/";
   private static final Splitter LINES = Splitter.on('\n').trimResults().omitEmptyStrings();
 
-  /** With a bitmap of another format than all others. */
+  /** The fixture whose bitmap has a different format from all others. */
   public static final KernelFixture LOCKLESS = new KernelFixture("N5-lockless");
 
-  /** All of them but {@link #LOCKLESS}. */
+  /** Returns all fixtures except {@link #LOCKLESS}. */
   public static List<KernelFixture> all() {
     try (InputStream in = KernelFixture.class.getResourceAsStream(ROOT + "index.txt")) {
       return LINES
@@ -30,23 +30,26 @@ public record KernelFixture(String name) {
     }
   }
 
-  /** Those that this build reads, of {@link #all}; its test has the tag {@code seeds}. */
+  /**
+   * Returns the subset of {@link #all} that this build reads. A test that uses it has the tag
+   * {@code seeds}.
+   */
   public static List<KernelFixture> some() {
     List<KernelFixture> all = all();
     return all.subList(0, Math.clamp(Seeds.count(8 * all.size()), 2, all.size()));
   }
 
-  /** The contents of facts.json. */
+  /** Returns the contents of facts.json. */
   public JsonNode facts() {
     return JsonMapper.shared().readTree(bytes("facts.json"));
   }
 
-  /** Number of members. */
+  /** Returns the number of members. */
   public int members() {
     return facts().get("members").size();
   }
 
-  /** The whole image of a member. */
+  /** Returns the complete image of a member. */
   public byte[] image(int member) {
     try (var in = new XZInputStream(open("m" + member + ".img.xz"))) {
       return in.readAllBytes();

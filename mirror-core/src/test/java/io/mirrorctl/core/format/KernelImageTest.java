@@ -13,7 +13,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 
-/** Every field of every image made by a Linux kernel, against what is written about them. */
+/** Compares every field of every image created by a Linux kernel with the recorded facts. */
 class KernelImageTest {
 
   record Member(KernelFixture fixture, int index) {

@@ -48,7 +48,7 @@ class MdUuidTest {
   void otherTextIsRefusedByName(String text) {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> MdUuid.parse(text))
-        .withMessageContaining("\"" + text + "\" is no UUID");
+        .withMessageContaining("\"" + text + "\" is not a UUID");
   }
 
   @Test

@@ -31,7 +31,8 @@ class MemberLayoutTest {
 
   @ParameterizedTest
   @CsvSource({
-    // device sectors, first data sector: by the rule of mdadm, then as in images
+    // Columns: device sectors, first data sector. The first rows follow mdadm's rule, and the rest
+    // come from images.
     "629145600, 264192",
     "2097152, 4096",
     "2097151, 2048",
@@ -79,7 +80,7 @@ class MemberLayoutTest {
 
   @ParameterizedTest
   @CsvSource({
-    // array sectors, chunk
+    // Columns: array sectors, chunk size
     "63488, 67108864",
     "4194304, 67108864",
     "34359738368, 67108864",
@@ -93,7 +94,8 @@ class MemberLayoutTest {
   @Test
   void manySlotsMoveTheDataBackInsteadOfNotFitting() {
     MemberLayout layout = plan(65536, 0, BitmapKind.CLUSTERED, 256, 4096);
-    assertThat(layout.dataOffset()).isEqualTo(6144); // the bitmap ends at 2064, claims need 2048
+    // The bitmap ends at sector 2064, and the claims need 2048 sectors.
+    assertThat(layout.dataOffset()).isEqualTo(6144);
     assertThat(layout.bitmapArea().orElseThrow().range().end())
         .isLessThanOrEqualTo(layout.dataOffset());
   }
@@ -147,12 +149,12 @@ class MemberLayoutTest {
     assertThat(refusal(65536, 0, BitmapKind.INTERNAL, 0, 2048)).contains("chunk of 2048 bytes");
     assertThat(refusal(65536, 0, BitmapKind.INTERNAL, 0, 12288)).contains("chunk of 12288 bytes");
     assertThat(refusal(65536, 0, BitmapKind.INTERNAL, 0, 1L << 32)).contains("a power of two");
-    // 256 slots take more than 1 MiB and the device has no more
+    // 256 slots need more than 1 MiB, which is all that the device has.
     assertThat(refusal(4100, 0, BitmapKind.CLUSTERED, 256, 0))
         .isEqualTo(
             "too small: the device has 4100 sectors; metadata takes 6144 and data at least 10");
     assertThat(refusal(16 * TIB, 0, BitmapKind.CLUSTERED, 4, 4096))
-        .contains("at most 268435456 are: take chunks of at least 65536 bytes");
+        .contains("the maximum is 268435456: use chunks of at least 65536 bytes");
   }
 
   @Test

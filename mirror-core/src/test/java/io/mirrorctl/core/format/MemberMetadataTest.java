@@ -19,7 +19,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class MemberMetadataTest {
-  /** Of a slot's first page, behind the header. */
+  /** The number of bits in the first page of a slot, after the header. */
   private static final long BITS_IN_A_PAGE = (4096 - 256) * 8L;
 
   private static final BadBlockLog SOME_BAD =
@@ -247,7 +247,7 @@ class MemberMetadataTest {
     assertThat(metadata.bitmapKind()).isEqualTo(BitmapKind.INTERNAL);
   }
 
-  /** Linux puts the log of such an array where the states of larger ones are. */
+  /** Linux puts the bad-block log of such an array where larger arrays have their bitmap states. */
   @Test
   void aBadBlockLogBelowTheStatesOfALocklessBitmapIsNotBelieved() throws IOException {
     ByteBuffer lockless =
@@ -412,7 +412,7 @@ class MemberMetadataTest {
 
   @Test
   void aSlotOfManyRequestsIsReadWhole() throws IOException {
-    // 2^24 chunks: 2 MiB of bits, read by requests of 128 KiB
+    // 2^24 chunks need 2 MiB of bits, which are read in requests of 128 KiB.
     long size = 1L << 24;
     Superblock s =
         Samples.internal().toBuilder().size(size).dataSize(size).dataOffset(8192).build();

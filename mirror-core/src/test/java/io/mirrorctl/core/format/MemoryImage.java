@@ -11,8 +11,8 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * A read-only device: some bytes from its start, zeroes behind them. It refuses what real devices
- * refuse: unaligned requests, memory that is no good for direct I/O.
+ * A read-only device that contains the given bytes, followed by zeroes. Like a real device, it
+ * rejects unaligned requests and buffers that are unsuitable for direct I/O.
  */
 public final class MemoryImage implements BlockDevice {
   private static final byte[] ZEROES = new byte[1 << 17];
@@ -32,7 +32,7 @@ public final class MemoryImage implements BlockDevice {
     this(image, image.length, 512);
   }
 
-  /** All bytes that were asked for so far. */
+  /** Returns the number of bytes that have been read so far. */
   long bytesRead() {
     return bytesRead;
   }

@@ -22,15 +22,18 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Members whose metadata was changed at random: whatever is found ends in a value, soon and with
- * little memory. A failure names seed and number, and {@code -Dfuzz.seed=S -Dfuzz.number=N} runs
- * that one alone.
+ * Fuzzes the metadata of members with random changes. Reading must always return a result, quickly
+ * and with little memory. A failure reports a seed and a number, and {@code -Dfuzz.seed=S
+ * -Dfuzz.number=N} runs only that case.
  */
 class MetadataFuzzTest {
-  /** Reading all headers of the most slots there may be stays below it. */
+  /** The allocation limit, which is enough to read the headers of the maximum number of slots. */
   private static final long MOST_ALLOCATED = 1 << 20;
 
-  /** The most bytes of bits that are read in one image: the rest is like them. */
+  /**
+   * The maximum number of bitmap bytes that are read from one image. The remaining bytes are
+   * handled in the same way.
+   */
   private static final long MOST_BITS = 1 << 16;
 
   private static final BufferPoolMXBean DIRECT_MEMORY =
@@ -77,7 +80,7 @@ class MetadataFuzzTest {
     return originals;
   }
 
-  /** A9. */
+  /** Covers bug A9. */
   @Test
   @Timeout(value = 5, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void mutatedMembersEndInAValue() {
@@ -114,21 +117,23 @@ class MetadataFuzzTest {
             most,
             outcomes);
     if (end - first == count) {
-      // each kind of outcome was met often, so the mutations get past the first check
+      // Each kind of outcome must occur often, which shows that the mutations get past the first
+      // check.
       assertThat(outcomes.values()).as("%s", outcomes).allMatch(n -> n >= count / 1000);
       assertThat(outcomes).hasSizeGreaterThanOrEqualTo(11);
     }
   }
 
-  /** Uses all there is to use, and returns what reading the metadata allocated. */
+  /** Exercises all accessors of the metadata, and returns the bytes that reading it allocated. */
   long examine(MemoryImage device) throws IOException {
     long directBefore = DIRECT_MEMORY.getMemoryUsed();
-    MemberMetadata metadata = MemberMetadata.read(device); // loads classes the first time
+    MemberMetadata metadata = MemberMetadata.read(device); // The first call loads classes.
     long before = THREADS.getCurrentThreadAllocatedBytes();
     MemberMetadata again = MemberMetadata.read(device);
     long allocated = THREADS.getCurrentThreadAllocatedBytes() - before;
     assertThat(again).isEqualTo(metadata);
-    // the collector may free some meanwhile, so this does not see all, but over many it does
+    // The garbage collector may free memory in the meantime, so one run can miss an allocation, but
+    // many runs do not.
     assertThat(DIRECT_MEMORY.getMemoryUsed() - directBefore).isLessThan(MOST_ALLOCATED);
     assertThat(allocated).isLessThan(MOST_ALLOCATED);
     assertThat(device.bytesRead()).isLessThan(64 << 20);
@@ -158,7 +163,7 @@ class MetadataFuzzTest {
       }
     }
     assertThat(ForeignData.find(device).orElse("something")).isNotEmpty();
-    if (examined++ % 16 == 0) { // it copies a MiB
+    if (examined++ % 16 == 0) { // This check copies 1 MiB.
       assertThat(LaterOwner.find(device, metadata).orElse("somebody")).isNotEmpty();
     }
     assertThat(metadata.toString()).isNotEmpty();
@@ -188,7 +193,7 @@ class MetadataFuzzTest {
         .contains(s);
   }
 
-  /** What an engine relies on once a superblock counts as valid. */
+  /** Asserts the bounds on which the engine relies once a superblock is considered valid. */
   static void assertInside(Superblock s, long deviceSectors) {
     assertThat(s.size()).isBetween(1L, s.dataSize());
     assertThat(s.dataOffset() + s.dataSize()).isBetween(1L, deviceSectors);
@@ -210,7 +215,9 @@ class MetadataFuzzTest {
         });
   }
 
-  /** An outcome is one of the records nested in the interface that its reader returns. */
+  /**
+   * Counts an outcome, which is one of the records nested in the interface that its reader returns.
+   */
   private void count(Object outcome) {
     Class<?> type = outcome.getClass();
     outcomes.merge(

@@ -7,9 +7,9 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.SplittableRandom;
 
-/** A member of which somebody changed bytes, made from a seed and a number alone. */
+/** A member with randomly changed bytes, which is derived only from a seed and a number. */
 final class MutatedMember {
-  /** The head of a good member; behind it the device is zero. */
+  /** The beginning of a valid member. The rest of the device contains zeroes. */
   record Original(ByteBuffer head, long deviceBytes) {
     byte[] copyOfHead() {
       byte[] copy = new byte[head.capacity()];
@@ -91,7 +91,10 @@ final class MutatedMember {
     }
   }
 
-  /** Values that only together get past the checks: a device, an array and a bitmap of one size. */
+  /**
+   * Sets values that pass the checks only in combination: a device, an array and a bitmap of the
+   * same size.
+   */
   private void combine() {
     long size = 1L << (4 + random.nextInt(32));
     long chunk = 1L << (9 + random.nextInt(23));
@@ -146,7 +149,7 @@ final class MutatedMember {
     repairChecksum(bytes.slice(SUPERBLOCK, 4096).order(ByteOrder.LITTLE_ENDIAN));
   }
 
-  /** Of a superblock, if the number of its roles can be. */
+  /** Recomputes the checksum of a superblock, if its number of roles is plausible. */
   static void repairChecksum(ByteBuffer block) {
     int maxDev = block.getInt(SuperblockCodec.AT_MAX_DEV);
     if (maxDev >= 0 && maxDev <= Superblock.MAX_DEV) {

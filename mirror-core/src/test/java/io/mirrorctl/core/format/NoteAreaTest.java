@@ -21,7 +21,8 @@ class NoteAreaTest {
 
   @Test
   void theNoteLiesBeforeTheRoomOfAllClaims() {
-    assertThat(AREA.range()).isEqualTo(new SectorRange(1024, 1536)); // the data begin at 2048
+    // The data begins at sector 2048.
+    assertThat(AREA.range()).isEqualTo(new SectorRange(1024, 1536));
   }
 
   @Test
@@ -45,7 +46,7 @@ class NoteAreaTest {
     assertThat(disk.unflushedSectors()).isZero();
   }
 
-  /** Also where longer texts were before. */
+  /** This also holds where longer texts were stored before. */
   @Test
   void whatAPowerCutLeavesHalfWrittenIsTheNoteBefore() throws IOException {
     var random = new SplittableRandom(7);
@@ -64,7 +65,7 @@ class NoteAreaTest {
     }
   }
 
-  /** Each sector is as it was, or as it was to be. */
+  /** Returns a torn write, in which each sector has either its old or its new content. */
   private static byte[] mixed(byte[] old, byte[] whole, RandomGenerator random) {
     byte[] mixed = old.clone();
     for (int at = 0; at < mixed.length; at += 512) {

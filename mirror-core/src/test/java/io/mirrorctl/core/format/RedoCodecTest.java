@@ -21,7 +21,7 @@ class RedoCodecTest {
   private static ByteBuffer block() {
     ByteBuffer bytes = ByteBuffer.allocate(RedoArea.BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     for (int i = 0; i < bytes.capacity(); i++) {
-      bytes.put(i, (byte) 0xA5); // what a pooled buffer may hold
+      bytes.put(i, (byte) 0xA5); // This simulates the leftover content of a pooled buffer.
     }
     return bytes;
   }
@@ -41,7 +41,7 @@ class RedoCodecTest {
   private static void assertBegins(ByteBuffer bytes, String magic) {
     assertThat(StandardCharsets.US_ASCII.decode(bytes.slice(0, 16)).toString()).isEqualTo(magic);
     assertThat(bytes.getInt(16)).isEqualTo(1);
-    assertThat(bytes.getInt(24)).isEqualTo(0x5b427f44); // 44 7f 42 5b: bytes in their order
+    assertThat(bytes.getInt(24)).isEqualTo(0x5b427f44); // The bytes are 44 7f 42 5b, in this order.
   }
 
   private static void assertEnds(ByteBuffer bytes, int at) {
@@ -91,7 +91,7 @@ class RedoCodecTest {
     assertThat(RedoCodec.entry(entry(), 1, AREA, Samples.ARRAY)).contains(ENTRY);
   }
 
-  /** An array that became larger or smaller has none until one is made at its new end. */
+  /** An array that has been resized has no redo area until one is created at its new end. */
   @Test
   void whatBelongsElsewhereIsNothing() {
     var other = new UUID(1, 2);

@@ -6,7 +6,7 @@ import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.UUID;
 
-/** Valid metadata to start from. */
+/** Samples of valid metadata, from which tests start. */
 public final class Samples {
   static final UUID ARRAY = MdUuid.parse("447f425b:21f8c7b7:7413fd5d:9af5dfdb");
   static final UUID DEVICE = MdUuid.parse("00010203:04050607:08090a0b:0c0d0e0f");
@@ -15,7 +15,7 @@ public final class Samples {
 
   private Samples() {}
 
-  /** Device 1 of two, without bitmap. */
+  /** Returns the superblock of device 1 of two, without a bitmap. */
   public static Superblock plain() {
     return Superblock.builder()
         .setUuid(ARRAY)
@@ -46,7 +46,7 @@ public final class Samples {
     return s.toBuilder().with(Feature.BAD_BLOCKS).bblogOffset(16).bblogSize(8).build();
   }
 
-  /** Chunks of 64 KiB: 496 of them. */
+  /** Returns a header for 496 chunks of 64 KiB. */
   public static BitmapHeader internalHeader() {
     return BitmapHeader.builder()
         .uuid(ARRAY)
@@ -65,7 +65,9 @@ public final class Samples {
         .build();
   }
 
-  /** The head of a member, up to its data: what is put there stands there, the rest is zero. */
+  /**
+   * The beginning of a member, up to its data. Everything that is not explicitly written is zero.
+   */
   public static final class Head {
     private final byte[] bytes;
 
@@ -82,7 +84,7 @@ public final class Samples {
       return put(s.superOffset() * SectorRange.SECTOR_BYTES, SuperblockCodec.encode(s));
     }
 
-    /** All slots with their headers at the place the superblock says. */
+    /** Writes the headers of all slots at the offset that the superblock specifies. */
     public Head put(Superblock s, BitmapHeader header) {
       var area =
           new BitmapArea(s.superOffset() + s.bitmapOffset(), header.geometry(), header.slots());

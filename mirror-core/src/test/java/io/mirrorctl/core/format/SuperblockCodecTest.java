@@ -193,7 +193,7 @@ class SuperblockCodecTest {
     Superblock s = clustered().toBuilder().devRoles(ImmutableIntArray.of()).build();
     assertThat(decode(SuperblockCodec.encode(s).limit(256))).isEqualTo(new SuperblockRead.Valid(s));
     assertThat(decode(SuperblockCodec.encode(s).limit(255)))
-        .isEqualTo(new SuperblockRead.Absent("the device ends 255 bytes behind sector 8"));
+        .isEqualTo(new SuperblockRead.Absent("the device ends 255 bytes after sector 8"));
   }
 
   @Test
@@ -209,7 +209,7 @@ class SuperblockCodecTest {
     block.putInt(0, 0xFFFFFFFF).putInt(4, 0xFFFFFFFF);
     assertThat(SuperblockCodec.checksum(block, 0)).isEqualTo(0xFFFFFFFFL);
     block.putInt(8, 1);
-    // 0x1_FFFF_FFFF: folding gives 0x1_0000_0000, of which the low half stays
+    // Folding 0x1_FFFF_FFFF gives 0x1_0000_0000, of which only the low half is kept.
     assertThat(SuperblockCodec.checksum(block, 0)).isZero();
     block.putInt(SuperblockCodec.AT_SB_CSUM, 0x12345678);
     assertThat(SuperblockCodec.checksum(block, 0)).isZero();

@@ -12,7 +12,10 @@ import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Each rule alone: a superblock that breaks it can be shown, and the reason names it. */
+/**
+ * Tests each validation rule separately. A superblock that violates a rule can still be displayed,
+ * and the reason names the rule.
+ */
 class SuperblockRulesTest {
 
   private static Arguments broken(String reason, UnaryOperator<Superblock.Builder> change) {
@@ -27,9 +30,9 @@ class SuperblockRulesTest {
         broken("level -4 is not RAID1", b -> b.level(-4)),
         broken("layout 2 is not that of RAID1", b -> b.layout(2)),
         broken("chunksize 12 is not a power of two", b -> b.chunksize(12)),
-        broken("a reshape is under way", b -> b.with(Feature.RESHAPE_ACTIVE)),
-        broken("a reshape is under way", b -> b.with(Feature.RESHAPE_BACKWARDS)),
-        broken("a reshape is under way", b -> b.with(Feature.NEW_OFFSET)),
+        broken("a reshape is in progress", b -> b.with(Feature.RESHAPE_ACTIVE)),
+        broken("a reshape is in progress", b -> b.with(Feature.RESHAPE_BACKWARDS)),
+        broken("a reshape is in progress", b -> b.with(Feature.NEW_OFFSET)),
         broken("write journal", b -> b.with(Feature.JOURNAL)),
         broken("partial parity log", b -> b.with(Feature.PPL)),
         broken("partial parity log", b -> b.with(Feature.MULTIPLE_PPLS)),
@@ -69,10 +72,10 @@ class SuperblockRulesTest {
             "dev_roles[0] is 65280 of 2 roles", b -> b.devRoles(ImmutableIntArray.of(0xFF00, 1))),
         broken("the device is a write journal", b -> b.devRoles(ImmutableIntArray.of(0, 0xFFFD))),
         broken("events 9223372036854775808", b -> b.events(Long.MIN_VALUE)),
-        broken("resync_offset 63489 lies behind size 63488", b -> b.resyncOffset(63489)),
-        broken("resync_offset 18446744073709551614 lies behind", b -> b.resyncOffset(-2)),
+        broken("resync_offset 63489 exceeds size 63488", b -> b.resyncOffset(63489)),
+        broken("resync_offset 18446744073709551614 exceeds", b -> b.resyncOffset(-2)),
         broken(
-            "recovery_offset 63489 lies behind size 63488",
+            "recovery_offset 63489 exceeds size 63488",
             b -> b.with(Feature.RECOVERY_OFFSET).recoveryOffset(63489)));
   }
 

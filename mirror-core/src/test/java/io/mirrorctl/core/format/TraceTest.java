@@ -42,9 +42,9 @@ class TraceTest {
   @ParameterizedTest
   @CsvSource({
     "1, true",
-    "30464, true", // bits end at 4064
+    "30464, true", // The bits end at byte 4064.
     "30465, false",
-    "30720, false", // the page is full
+    "30720, false", // The page is full.
     "30721, true",
     "63232, true",
     "63233, false"

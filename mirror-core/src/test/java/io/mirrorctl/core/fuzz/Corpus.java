@@ -17,8 +17,8 @@ import java.util.zip.DeflaterOutputStream;
 import java.util.zip.InflaterInputStream;
 
 /**
- * The inputs that are kept for a target: a line each, deflated and in Base64, in {@code
- * src/test/resources/fuzz/NAME.txt}. Lines that begin with # are for people and stay.
+ * The stored inputs of a fuzz target. Each input is one line, deflated and Base64-encoded, in
+ * {@code src/test/resources/fuzz/NAME.txt}. Lines that begin with # are comments and are preserved.
  */
 final class Corpus {
   private static final Path DIRECTORY = Path.of("src/test/resources/fuzz");
@@ -42,7 +42,10 @@ final class Corpus {
     return lines.stream().filter(line -> !line.startsWith(COMMENT)).map(Corpus::input).toList();
   }
 
-  /** Becomes these, the shortest of them if they are many; lines below a comment stay. */
+  /**
+   * Replaces the corpus with these inputs, or with the shortest of them if there are many. Lines
+   * below a comment are preserved.
+   */
   void replaceWith(Collection<byte[]> inputs) throws IOException {
     List<String> now = new ArrayList<>();
     boolean named = false;

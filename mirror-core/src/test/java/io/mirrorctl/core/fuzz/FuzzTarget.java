@@ -13,11 +13,11 @@ import java.util.Comparator;
 import java.util.List;
 
 /**
- * What holds for any bytes from outside: a static method that takes them and throws if it does not
- * hold.
+ * A property that must hold for any external input: a static method that takes the bytes and throws
+ * an exception if the property is violated.
  */
 public final class FuzzTarget {
-  /** The most memory that a target may ask for, whatever it is given: 16 MiB. */
+  /** The maximum memory that a target may allocate for any input: 16 MiB. */
   private static final long MOST_ALLOCATED = 16 << 20;
 
   private static final ThreadMXBean THREADS = (ThreadMXBean) ManagementFactory.getThreadMXBean();
@@ -29,7 +29,7 @@ public final class FuzzTarget {
     method.setAccessible(true);
   }
 
-  /** The targets of a class, in the order of their names. */
+  /** Returns the targets of a class, sorted by name. */
   static List<FuzzTarget> of(Class<?> type) {
     List<FuzzTarget> targets =
         Arrays.stream(type.getDeclaredMethods())
@@ -52,11 +52,14 @@ public final class FuzzTarget {
     return method.getDeclaringClass();
   }
 
-  /** Throws what the target throws, or that it took too much memory. */
+  /**
+   * Runs the target. Throws the target's exception, or an error if the target allocated too much
+   * memory.
+   */
   void check(byte[] input) {
     long allocated = run(input);
     if (allocated > MOST_ALLOCATED) {
-      // the first time, classes may have been loaded
+      // The first run may have loaded classes.
       allocated = run(input);
     }
     if (allocated > MOST_ALLOCATED) {
@@ -64,7 +67,7 @@ public final class FuzzTarget {
     }
   }
 
-  /** Returns the bytes of memory that the target asked for. */
+  /** Runs the target, and returns the number of bytes that it allocated. */
   private long run(byte[] input) {
     long before = THREADS.getCurrentThreadAllocatedBytes();
     try {

@@ -7,18 +7,18 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 
 /**
- * The targets of a test class as tests. Each replays its corpus and then goes on with new inputs
- * made of it for a moment; with {@code -Pfuzz -Dfuzz.seconds=N} Jazzer looks for new ones, guided
- * by what they reach, and adds them to the corpus. {@code -Dfuzz.target=NAME} runs one target
- * alone.
+ * Runs the fuzz targets of a test class as tests. Each test replays its corpus and then briefly
+ * tries mutations of it. With {@code -Pfuzz -Dfuzz.seconds=N}, Jazzer performs a coverage-guided
+ * search for new inputs and adds them to the corpus. {@code -Dfuzz.target=NAME} runs only one
+ * target.
  */
 public final class FuzzTests {
-  /** For the new inputs of one target. */
+  /** The time spent on new inputs for one target. */
   private static final Duration MOMENT = Duration.ofMillis(500);
 
   private FuzzTests() {}
 
-  /** One test for each target, see {@link FuzzTarget}. */
+  /** Returns one test for each target. See {@link FuzzTarget}. */
   public static Stream<DynamicTest> of(Class<?> type) {
     String only = System.getProperty("fuzz.target");
     return FuzzTarget.of(type).stream()
@@ -38,7 +38,7 @@ public final class FuzzTests {
   }
 
   private static void newInputs(FuzzTarget target, List<byte[]> known) {
-    var random = new Random(target.name().hashCode()); // the same ones in every build
+    var random = new Random(target.name().hashCode()); // The inputs are the same in every build.
     long end = System.nanoTime() + MOMENT.toNanos();
     while (System.nanoTime() < end) {
       check(target, Mutation.of(known.get(random.nextInt(known.size())), random));

@@ -12,8 +12,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Looks for inputs of a target that reach what no other did, in a process of its own. That process
- * finds its target by {@link #fuzzerInitialize} and {@link #fuzzerTestOneInput}, as Jazzer has it.
+ * A runner for Jazzer, which searches in a separate process for inputs that increase the coverage
+ * of a target. That process finds its target through {@link #fuzzerInitialize} and {@link
+ * #fuzzerTestOneInput}, as Jazzer requires.
  */
 public final class Jazzer {
   private static final String MAIN = "com.code_intelligence.jazzer.Jazzer";
@@ -21,7 +22,7 @@ public final class Jazzer {
 
   private Jazzer() {}
 
-  /** Takes the class and the name of the target. */
+  /** Selects the target. The arguments are the class and the name of the target. */
   public static void fuzzerInitialize(String[] arguments) throws ClassNotFoundException {
     target =
         FuzzTarget.of(Class.forName(arguments[0])).stream()
@@ -35,7 +36,10 @@ public final class Jazzer {
     target.check(input);
   }
 
-  /** Goes on from the corpus for so long, and adds to it what reached more than all before. */
+  /**
+   * Fuzzes for the given time, starting from the corpus, and adds the inputs that increased
+   * coverage.
+   */
   static void run(FuzzTarget target, Corpus corpus, int seconds)
       throws IOException, InterruptedException {
     Path directory = Files.createTempDirectory("fuzz-" + target.name());

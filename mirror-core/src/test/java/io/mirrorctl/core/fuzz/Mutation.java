@@ -5,7 +5,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Random;
 
-/** Damage to a run of bytes, the same for the same seed. */
+/** Random mutations of a byte sequence, which are the same for the same seed. */
 public final class Mutation {
   private static final int[] TELLING = {
     0, 1, -1, 7, 8, 9, 12, 255, 4096, 65_535, 65_536, Integer.MAX_VALUE, Integer.MIN_VALUE, 1 << 30
@@ -13,7 +13,7 @@ public final class Mutation {
 
   private Mutation() {}
 
-  /** One to three changes of different kinds. */
+  /** Applies one to three mutations of different kinds. */
   public static byte[] of(byte[] stream, Random random) {
     byte[] damaged = stream.clone();
     for (int changes = 1 + random.nextInt(3); changes > 0 && damaged.length > 8; changes--) {
@@ -52,13 +52,16 @@ public final class Mutation {
     return stream;
   }
 
-  /** Of one byte order or the other. */
+  /** Returns a view of the bytes in a random byte order. */
   private static ByteBuffer words(byte[] stream, Random random) {
     return ByteBuffer.wrap(stream)
         .order(random.nextBoolean() ? ByteOrder.BIG_ENDIAN : ByteOrder.LITTLE_ENDIAN);
   }
 
-  /** The stream up to a place, something else, and the stream from a place on. */
+  /**
+   * Returns the stream up to one position, followed by other bytes and the stream from another
+   * position.
+   */
   private static byte[] join(byte[] stream, int until, byte[] middle, int from) {
     var joined = new ByteArrayOutputStream();
     int behind = from < 0 ? until : from;

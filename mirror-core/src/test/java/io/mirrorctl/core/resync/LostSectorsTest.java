@@ -30,9 +30,9 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** The last good disk has sectors that it cannot read, and another one is filled from it. */
+/** Tests a rebuild from the last in-sync disk when that disk has unreadable sectors. */
 class LostSectorsTest extends SyncSetup {
-  /** Two places with one bad sector each, the first inside a piece of 4 KiB. */
+  /** The offsets of two bad sectors, of which the first is in the middle of a 4 KiB piece. */
   private static final List<Long> BAD = List.of(3L * MIB + 512, 5L * MIB);
 
   private SimDisk sick;
@@ -84,7 +84,7 @@ class LostSectorsTest extends SyncSetup {
       assertThat(state(mirror, sick)).isInstanceOf(MemberState.InSync.class);
       assertThat(List.copyOf(events))
           .contains(new ArrayEvent.BadBlocksLogged("fresh", 2))
-          .noneMatch(ArrayEvent.ReadFailed.class::isInstance); // no client got an error
+          .noneMatch(ArrayEvent.ReadFailed.class::isInstance); // No client received an error.
     }
     try (LocalMirror mirror = assemble(reopen(List.of(sick, fresh)))) {
       mirror.array().members().fail(sick.name());
@@ -109,7 +109,8 @@ class LostSectorsTest extends SyncSetup {
   void aDiskWithLostSectorsFillsTheNextOne() throws Exception {
     SimDisk next = new SimDisk("next", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = filled()) {
-      write(mirror, BAD.getFirst(), 7, 512); // good again, beside others of its piece
+      // This sector is valid again, unlike the others in its piece.
+      write(mirror, BAD.getFirst(), 7, 512);
       mirror.array().members().fail(sick.name());
       mirror.array().members().remove(sick.name());
       write(mirror, 5 * MIB + 4096, 7, 4096);
@@ -138,7 +139,7 @@ class LostSectorsTest extends SyncSetup {
     }
   }
 
-  /** The log on disk must not call bad what a client has flushed. */
+  /** The on-disk log must not mark sectors as bad that a client has written and flushed. */
   @Test
   void whatWasWrittenOverALostSectorIsThereAfterACrash() throws Exception {
     LocalMirror mirror = filled();

@@ -33,7 +33,9 @@ class PaceTest {
 
   @Test
   void theSpeedIsThatOfTheLastSecondsAndNotOfOne() {
-    for (int i = 0; i < 30; i++) { // in turns, as disks with other work do it
+    for (int i = 0;
+        i < 30;
+        i++) { // The speed alternates, as it does on disks that have other work.
       copy(1, 1 << 20);
       copy(1, 9 << 20);
     }

@@ -37,7 +37,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** Checks and repairs. */
+/** Tests checks and repairs. */
 class ScrubTest extends SyncSetup {
   @Test
   void aCheckListsEveryDifferingRangeWithTheMembersAndChangesNothing() throws Exception {
@@ -46,7 +46,7 @@ class ScrubTest extends SyncSetup {
       write(mirror, 0, 7, 6 * MIB);
       mirror.array().clearIdleBits();
       corrupt(disks.get(1), 10, 3, 1);
-      corrupt(disks.get(1), 2047, 2, 2); // over the border of two reads
+      corrupt(disks.get(1), 2047, 2, 2); // The range spans the boundary between two reads.
       corrupt(disks.get(0), 5000, 1, 3);
       corrupt(disks.get(1), 5000, 1, 4);
       disks.forEach(SimDisk::clearLog);
@@ -138,7 +138,7 @@ class ScrubTest extends SyncSetup {
       mirror.sync().speed(new SyncSpeed(1000, 1000));
       CompletableFuture<ScrubReport> check = mirror.sync().scrub(new Correction.Off());
       assertThatThrownBy(() -> mirror.sync().scrub(new Correction.Off()))
-          .hasMessageContaining("going on already");
+          .hasMessageContaining("already in progress");
       Awaitility.await().until(() -> mirror.sync().progress().isPresent());
       mirror.sync().cancelScrub();
       assertThat(check.get().complete()).isFalse();
@@ -152,7 +152,8 @@ class ScrubTest extends SyncSetup {
       List<ArrayEvent> events = record(mirror);
       write(mirror, 0, 7, 7 * MIB);
       mirror.array().members().fail("disk1");
-      mirror.sync().speed(new SyncSpeed(1000, 1000)); // it does not end by itself
+      // At this speed, the check does not finish during the test.
+      mirror.sync().speed(new SyncSpeed(1000, 1000));
       CompletableFuture<ScrubReport> check = mirror.sync().scrub(new Correction.Off());
       Awaitility.await().until(() -> mirror.sync().progress().isPresent());
       mirror.array().members().reAdd("disk1");

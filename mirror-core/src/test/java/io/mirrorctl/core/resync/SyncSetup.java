@@ -19,12 +19,14 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** What tests of copying and checking share; errors that they plant are not logged. */
+/**
+ * The base class of the resync and check tests. The errors that these tests inject are not logged.
+ */
 @ExtendWith(Silent.class)
 abstract class SyncSetup {
   static final int MIB = 1 << 20;
 
-  /** Makes all chunks dirty that hold these bytes, and the members different there. */
+  /** Marks all chunks that contain these bytes as dirty, and makes the members differ there. */
   static List<SimDisk> leftDirty(List<SimDisk> disks, long offset, int length) throws Exception {
     LocalMirror mirror = assemble(disks);
     write(mirror, offset, 7, length);
@@ -36,7 +38,7 @@ abstract class SyncSetup {
     return after;
   }
 
-  /** How many passes have ended with an outcome that begins so. */
+  /** Returns the number of passes that have ended with an outcome that has this prefix. */
   static long finished(List<ArrayEvent> events, String outcome) {
     synchronized (events) {
       return events.stream()
@@ -47,7 +49,7 @@ abstract class SyncSetup {
     }
   }
 
-  /** An array whose turns to copy are given by somebody else. */
+  /** Returns a cluster port whose permits to copy come from the given function. */
   static ClusterPort turns(Callable<ClusterPort.Permit> turn) {
     ClusterPort alone = ClusterPort.singleNode();
     return (ClusterPort)

@@ -48,9 +48,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** Resync and recovery. */
+/** Tests resyncs and rebuilds. */
 class SyncThreadTest extends SyncSetup {
-  /** An array whose events are recorded from before its first pass on. */
+  /** An array whose events are recorded from before its first pass. */
   private record Watched(MirrorArray array, SyncThread sync, List<ArrayEvent> events)
       implements AutoCloseable {
 
@@ -97,13 +97,13 @@ class SyncThreadTest extends SyncSetup {
         SyncThread sync = new SyncThread(array, port, Env.system())) {
       sync.start();
       Awaitility.await().until(() -> asked.get() > 0);
-      array.members().growMembers(3); // a change: tried again at once
+      array.members().growMembers(3); // A change of the members triggers an immediate retry.
       Awaitility.await().until(sync::isIdle);
       assertEqualData(disks.get(0), disks.get(1));
     }
   }
 
-  /** T7: a node's own writes and copying overlap. */
+  /** Covers T7: a node's own writes overlap with its copying. */
   @Test
   void aWriteToWhatIsBeingCopiedWaitsUntilTheOldDataIsThere() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 4096);
@@ -142,7 +142,7 @@ class SyncThreadTest extends SyncSetup {
     assertEqualData(after.get(0), after.get(1));
   }
 
-  // ---- chunks that cannot be copied
+  // ---- Chunks that cannot be copied
 
   @Test
   void aChunkThatNobodyCanReadDoesNotKeepTheOthersFromBeingCopied() throws Exception {
@@ -159,7 +159,8 @@ class SyncThreadTest extends SyncSetup {
           .as("passes over a chunk that cannot be read")
           .isLessThan(4);
       mirror.array().device().write(4 * CHUNK, ArrayRig.filled(3, 512), WriteOption.NONE);
-      mirror.array().members().growMembers(3); // a change: tried again at once
+      // A change of the members triggers an immediate retry.
+      mirror.array().members().growMembers(3);
       mirror.awaitInSync();
       assertEqualData(disks.get(0), disks.get(1));
     }
@@ -233,7 +234,7 @@ class SyncThreadTest extends SyncSetup {
     }
   }
 
-  // ---- pace
+  // ---- Throttling
 
   @Test
   void aPassRestsToKeepTheSpeedAndNoLongerWhenTheSpeedIsRaised() throws Exception {
@@ -241,7 +242,7 @@ class SyncThreadTest extends SyncSetup {
     SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 6 * MIB);
-      mirror.sync().speed(new SyncSpeed(1000, 1000)); // a chunk a minute
+      mirror.sync().speed(new SyncSpeed(1000, 1000)); // This copies one chunk per minute.
       mirror.array().members().replace("disk1", fresh, false);
       Awaitility.await()
           .until(() -> mirror.sync().progress().map(p -> p.doneSectors() > 0).orElse(false));
@@ -282,7 +283,7 @@ class SyncThreadTest extends SyncSetup {
 
   @Test
   void anArrayWithoutBitmapIsStoppedWithACheckpointAndGoesOnFromThere() throws Exception {
-    long secondChunk = 64L * MIB; // of the bitmap in memory
+    long secondChunk = 64L * MIB; // This is the second chunk of the in-memory bitmap.
     List<SimDisk> disks =
         List.of(new SimDisk("disk0", 200L * MIB), new SimDisk("disk1", 200L * MIB));
     createArray(BitmapKind.NONE, false, disks, List.of());

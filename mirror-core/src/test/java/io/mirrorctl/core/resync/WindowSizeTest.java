@@ -9,7 +9,10 @@ class WindowSizeTest {
   private static final long BOUND = WindowSize.BOUND_NANOS;
   private final WindowSize size = new WindowSize();
 
-  /** What is copied, at so many sectors a millisecond, until the size does not change any more. */
+  /**
+   * Simulates copying at the given number of sectors per millisecond until the window size is
+   * stable.
+   */
   private void settle(long speed, long announcing) {
     for (int i = 0; i < 50; i++) {
       size.announced(announcing);
@@ -33,7 +36,7 @@ class WindowSizeTest {
   @Test
   void whenAnnouncingTakesTooLongThereIsStillSomethingToCopyBetweenAnnouncements() {
     settle(1000, 3 * BOUND);
-    assertThat(size.sectors()).isBetween(24_000L, 25_000L); // a quarter of the bound
+    assertThat(size.sectors()).isBetween(24_000L, 25_000L); // This is a quarter of the bound.
   }
 
   @Test

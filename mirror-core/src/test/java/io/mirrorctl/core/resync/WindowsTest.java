@@ -24,13 +24,13 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Chunks of 8 sectors; a window spans at most 64. */
+/** Tests resync windows. A chunk has 8 sectors, and a window spans at most 64. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class WindowsTest {
   private static final int CHUNK = 8;
   private static final long SPAN = 64;
 
-  /** The other nodes. */
+  /** A stub for the other nodes. */
   private static final class Others implements Permit {
     private final Semaphore answers = new Semaphore(1_000_000);
     private final List<List<Window>> heard = new CopyOnWriteArrayList<>();
@@ -129,7 +129,7 @@ class WindowsTest {
     awaitHeard(List.of(window(20, 22), window(40)));
     enter(22);
     enter(40);
-    awaitHeard(List.of(window(40))); // what is copied is let go of, though nothing comes behind it
+    awaitHeard(List.of(window(40))); // The copied range is released, although no window follows it.
     windows.leave();
     assertThat(others.heard).hasSize(5).last().isEqualTo(List.of());
     windows.leave();

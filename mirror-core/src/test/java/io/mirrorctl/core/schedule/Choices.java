@@ -3,7 +3,10 @@ package io.mirrorctl.core.schedule;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Who is next, again and again; goes through all that can be chosen, the last choice first. */
+/**
+ * The sequence of decisions about which thread runs next. Successive runs enumerate all possible
+ * sequences, varying the last decision first.
+ */
 final class Choices {
   private record Choice(int taken, int of) {}
 
@@ -13,17 +16,19 @@ final class Choices {
   private int preemptions;
 
   /**
-   * @param mostPreemptions how often in a run a thread may be stopped that could go on; to change
-   *     from one that waits or has ended is always free
+   * Creates the enumeration.
+   *
+   * @param mostPreemptions how often in one run a runnable thread may be preempted; switching from
+   *     a thread that is waiting or has finished does not count
    */
   Choices(int mostPreemptions) {
     this.mostPreemptions = mostPreemptions;
   }
 
   /**
-   * Chooses one of so many.
+   * Chooses one of the ready threads.
    *
-   * @param goesOn whether number 0 is the one that ran last
+   * @param goesOn whether thread 0 is the thread that ran last
    */
   int next(int ready, boolean goesOn) {
     if (depth == path.size()) {
@@ -36,7 +41,7 @@ final class Choices {
     return taken;
   }
 
-  /** Begins another run, unless there was every one. */
+  /** Starts another run, unless all schedules have been explored. */
   boolean again() {
     depth = 0;
     preemptions = 0;

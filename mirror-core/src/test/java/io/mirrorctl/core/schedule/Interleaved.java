@@ -18,7 +18,10 @@ import java.lang.reflect.AccessFlag;
 import java.util.Set;
 import java.util.stream.Collectors;
 
-/** The classes of the product with a call of {@link Threads#point} where threads may change. */
+/**
+ * A class loader that instruments the product's classes with a call to {@link Threads#point}
+ * wherever a thread switch may occur.
+ */
 final class Interleaved extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
   private static final String OURS = Interleaved.class.getPackageName() + ".";
@@ -32,7 +35,7 @@ final class Interleaved extends ClassLoader {
     this.patch = patch;
   }
 
-  /** This class as this loader has it. */
+  /** Returns this loader's version of a class. */
   Class<?> load(Class<?> type) {
     try {
       return loadClass(type.getName());
@@ -89,7 +92,10 @@ final class Interleaved extends ClassLoader {
     return field.fieldName().stringValue();
   }
 
-  /** A mere look does not: whatever it sees, the next step of its thread has a point before it. */
+  /**
+   * Returns whether an instruction is visible to other threads. A plain read is not, because
+   * whatever it sees, the next step of its thread is preceded by a scheduling point.
+   */
   private static boolean tellsOthers(CodeElement element, Set<String> volatiles) {
     return switch (element) {
       case FieldInstruction field ->

@@ -13,17 +13,17 @@ import java.util.stream.Stream;
 import javax.tools.ToolProvider;
 
 /**
- * Classes of the product made of a changed source.
+ * Classes of the product that were compiled from modified source.
  *
- * @param classes by name
+ * @param classes the class files by name
  */
 public record Patch(Map<String, byte[]> classes) {
-  /** Changes nothing. */
+  /** The patch that changes nothing. */
   static final Patch NONE = new Patch(Map.of());
 
   /**
-   * Compiles this class of this module with one piece of its text replaced, which stands there
-   * once.
+   * Compiles a class of this module with one piece of its source replaced. That text must occur
+   * exactly once.
    */
   public static Patch of(Class<?> type, String text, String by) {
     try {

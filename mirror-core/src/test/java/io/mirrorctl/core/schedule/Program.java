@@ -1,8 +1,11 @@
 package io.mirrorctl.core.schedule;
 
-/** A few threads that do something together; made anew for each schedule. */
+/** A small concurrent program, which is created again for each schedule. */
 @FunctionalInterface
 public interface Program {
-  /** Starts the threads; what has to hold when all have ended is said by {@link Threads#atEnd}. */
+  /**
+   * Starts the threads. {@link Threads#atEnd} registers the checks that must hold when all threads
+   * have finished.
+   */
   void start(Threads threads) throws Exception;
 }

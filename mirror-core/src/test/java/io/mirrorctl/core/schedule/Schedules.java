@@ -3,12 +3,12 @@ package io.mirrorctl.core.schedule;
 import java.lang.reflect.Constructor;
 
 /**
- * Runs a small program of threads under every schedule there is, up to a number of preemptions.
- * Threads change places where they wait, and before each step by which they tell each other
- * something: taking a lock, writing a volatile field, an atomic operation.
+ * A model checker that runs a small concurrent program under every possible schedule, up to a
+ * number of preemptions. Threads are switched where they wait, and before each step by which they
+ * communicate: acquiring a lock, writing a volatile field, or an atomic operation.
  *
- * <p>The program and the classes of the product that it uses are loaded anew for it, so that the
- * product needs to know nothing of this.
+ * <p>The program and the product classes that it uses are loaded again for this purpose, so the
+ * product needs no support for it.
  */
 public final class Schedules {
   private final Class<?> program;
@@ -17,21 +17,21 @@ public final class Schedules {
     this.program = program;
   }
 
-  /** Of a program with a constructor without parameters. */
+  /** Returns the schedules of a program that has a no-argument constructor. */
   public static Schedules of(Class<? extends Program> program) {
     return new Schedules(new Interleaved(Patch.NONE).load(program));
   }
 
-  /** The same beside a product with a bug in it. */
+  /** Returns the schedules of a program that runs against a product with a planted bug. */
   public static Schedules of(Class<? extends Program> program, Patch patch) {
     return new Schedules(new Interleaved(patch).load(program));
   }
 
   /**
-   * Tries all schedules; returns how many there are.
+   * Runs all schedules, and returns their number.
    *
-   * @param mostPreemptions how often a thread is stopped that could go on
-   * @throws AssertionError with the choices and what happened, for the first that fails
+   * @param mostPreemptions how often a runnable thread may be preempted
+   * @throws AssertionError for the first schedule that fails, with its choices and the failure
    */
   public int explore(int mostPreemptions) {
     var choices = new Choices(mostPreemptions);

@@ -6,9 +6,9 @@ import java.util.List;
 import java.util.concurrent.Executor;
 
 /**
- * Virtual threads of which one runs at a time, on the thread of the test, until it waits or comes
- * to a {@link #point}; then the {@link Choices} say who is next. So a run is the same whenever the
- * choices are.
+ * A deterministic scheduler for virtual threads. One thread at a time runs on the test's thread
+ * until it waits or reaches a {@link #point}, and then the {@link Choices} select the next thread.
+ * The same choices therefore always produce the same run.
  */
 public final class Threads implements Executor {
   private static final Constructor<?> BUILDER = builder();
@@ -18,16 +18,19 @@ public final class Threads implements Executor {
   private final List<Body> checks = new ArrayList<>();
   private Throwable failure;
 
-  /** What a thread does. */
+  /** The body of a thread. */
   @FunctionalInterface
   public interface Body {
     void run() throws Exception;
   }
 
-  /** Without a thread yet. */
+  /** Creates a scheduler without threads. */
   public Threads() {}
 
-  /** The JDK lets nobody but its own tests choose the scheduler of virtual threads. */
+  /**
+   * Returns the builder's constructor by reflection, because the JDK lets only its own tests choose
+   * the scheduler of virtual threads.
+   */
   private static Constructor<?> builder() {
     try {
       Constructor<?> constructor =
@@ -60,26 +63,28 @@ public final class Threads implements Executor {
     }
   }
 
-  /** Starts a thread, for what wants an executor. */
+  /** Starts a thread, for code that needs an executor. */
   @Override
   public void execute(Runnable task) {
     start("io", task::run);
   }
 
-  /** What has to hold when all threads have ended. */
+  /** Registers a check that must hold when all threads have finished. */
   public void atEnd(Body check) {
     checks.add(check);
   }
 
-  /** Where another thread may go on. */
-  @SuppressWarnings("ThreadPriorityCheck") // the scheduler is ours
+  /** Marks a point at which another thread may run. */
+  @SuppressWarnings("ThreadPriorityCheck") // This class provides the scheduler.
   public static void point() {
     if (Thread.currentThread().isVirtual()) {
       Thread.yield();
     }
   }
 
-  /** Runs the threads that can go on, in their order, until all wait; returns whether any could. */
+  /**
+   * Runs the runnable threads in order until all are waiting, and returns whether any thread ran.
+   */
   public boolean runReady() {
     boolean any = !ready.isEmpty();
     while (!ready.isEmpty()) {
@@ -89,7 +94,8 @@ public final class Threads implements Executor {
   }
 
   /**
-   * Runs all threads to their end; throws what they or a check throw, or that they wait for ever.
+   * Runs all threads to completion. Throws the exception of a thread or a check, or an error if the
+   * threads deadlock.
    */
   void run(Choices choices) throws Throwable {
     Runnable last = null;

@@ -8,7 +8,7 @@ import org.junit.jupiter.api.Test;
 class SectorOracleTest {
   private final SectorOracle oracle = new SectorOracle(1);
 
-  /** Written once more, and durable. */
+  /** Writes the sector once more, durably. */
   private byte[] write() {
     byte[] data = oracle.issue(0, 1, false).array();
     oracle.acknowledge(0, 1, false);

@@ -45,7 +45,7 @@ class SimDiskTest {
     return into.array();
   }
 
-  // ---- power cuts
+  // ---- Power failures
 
   @Test
   void whatWasFlushedOrWrittenDurablySurvivesEveryPowerCut() throws Exception {
@@ -76,7 +76,7 @@ class SimDiskTest {
       int kept = 0;
       for (int sector = 0; sector < 8; sector++) {
         byte[] content = fresh.peek(sector * 512L, 512);
-        assertThat(content).containsOnly(content[0]); // a sector is never torn
+        assertThat(content).containsOnly(content[0]); // A single sector is never torn.
         kept += content[0];
       }
       sectorsKept.add(kept);
@@ -194,7 +194,7 @@ class SimDiskTest {
     assertThat(leftBehind).containsExactlyInAnyOrder((byte) 0, (byte) 1);
   }
 
-  // ---- faults
+  // ---- Faults
 
   @Test
   void aBadSectorFailsEveryReadThatTouchesIt() throws Exception {
@@ -287,7 +287,7 @@ class SimDiskTest {
     return both;
   }
 
-  // ---- what it can do
+  // ---- Capabilities
 
   @Test
   void aDiskWithoutZeroingDiscardsReadsAsRubbish() throws Exception {
@@ -314,7 +314,7 @@ class SimDiskTest {
         .containsExactly(new BlockDevice.Extent(1L << 50, true, true));
   }
 
-  // ---- watching
+  // ---- Observation
 
   @Test
   void operationsAreCountedAndLoggedInTheOrderOfTheirEffect() throws Exception {

@@ -1,4 +1,4 @@
 package org.apache.curator.stub;
 
-/** Stands in for Curator, which the engine does not have on its class path. */
+/** A stub for Curator, which is not on the engine's class path. */
 public record Connection() {}

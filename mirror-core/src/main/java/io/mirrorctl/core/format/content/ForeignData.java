@@ -19,14 +19,14 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Looks for what somebody may still want from a disk before it is made a member: an array, a file
- * system, a volume, a partition table, a disk image, or anything else that is no emptiness.
+ * Detects existing data on a disk before the disk is made a member: an array, a file system, a
+ * volume, a partition table, a disk image, or any other non-blank content.
  */
 public final class ForeignData {
   private ForeignData() {}
 
   /**
-   * What the device holds, for people, or empty if nothing was found.
+   * Returns a human-readable description of the device's contents, or empty if nothing was found.
    *
    * @throws IOException if the device cannot be read
    */
@@ -41,8 +41,9 @@ public final class ForeignData {
   }
 
   /**
-   * The same of a disk that may be a member of an array, or half of one: reports not the array, but
-   * an owner that may have taken the disk since.
+   * Like {@link #find}, for a disk that may be a complete or partly initialized member of an array.
+   * It does not report the array, but does report any other owner that may have taken over the disk
+   * since.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -72,26 +73,29 @@ public final class ForeignData {
       throws IOException {
     OptionalLong place = new PlainLook(device, reader).find(bootCode(reader));
     return place.isPresent()
-        ? Optional.of("data of a kind that is not known, at byte " + place.getAsLong())
+        ? Optional.of("data of an unknown type, at byte " + place.getAsLong())
         : Optional.empty();
   }
 
-  /** Bytes at the start that an MBR without partitions takes: nothing is lost with it. */
+  /**
+   * Returns the number of bytes at the start that an MBR without partitions occupies. Overwriting
+   * such an MBR loses nothing.
+   */
   private static int bootCode(AlignedReader reader) throws IOException {
     return PartitionTables.isMbr(PartitionTables.mbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
   }
 
   /**
-   * Whether it was a member and its superblock was zeroed, by which somebody gave up what is on it;
-   * or was about to become one. The bitmap after the superblock's place shows this; in an array
-   * without a bitmap, the empty bad-block log does.
+   * Returns whether the disk is a former member whose superblock was zeroed to give up its
+   * contents, or was about to become a member. The bitmap after the superblock's location shows
+   * this, or for an array without a bitmap, the empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
     int from = bootCode(reader);
     int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
     if (!PlainLook.isZero(reader.read(from, length))) {
-      return false; // somebody wrote there since, or never left it
+      return false; // Other data has been written there since, or was never erased.
     }
     ByteBuffer bitmap = reader.read(start + SuperblockCodec.BLOCK_BYTES, SectorRange.SECTOR_BYTES);
     if (bitmap.remaining() >= Integer.BYTES && bitmap.getInt(0) == BitmapHeaderCodec.MAGIC) {

@@ -19,22 +19,22 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The places near both ends of a disk where a member has neither metadata nor data, and where any
- * other owner of the disk left its signature.
+ * The ranges near both ends of a disk in which a member has neither metadata nor data, and in which
+ * any other owner of the disk would have left its signature.
  *
- * @param ranges in their order on the disk
+ * @param ranges the ranges in their order on the disk
  */
 record FreePlaces(ImmutableList<SectorRange> ranges) {
   private static final long HEAD_SECTORS = ((4 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
   private static final long TAIL_SECTORS = (2 << 20) / SectorRange.SECTOR_BYTES;
   private static final int STEP_SECTORS = (512 << 10) / SectorRange.SECTOR_BYTES;
 
-  /** All of a disk that is no member. */
+  /** Returns the ranges of a disk that is not a member, on which nothing is excluded. */
   static FreePlaces ofDisk(long deviceSectors) {
     return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
   }
 
-  /** Of a disk that becomes a member, before anything is written. */
+  /** Returns the ranges of a disk that is about to become a member, before anything is written. */
   static FreePlaces before(long dataOffset, long deviceSectors) {
     return nearEnds(
         List.of(
@@ -52,7 +52,8 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     metadata.bitmapArea().ifPresent(area -> used.add(area.range()));
     metadata.claimArea().ifPresent(area -> used.add(area.range()));
     if (metadata.bitmapKind() != BitmapKind.NONE && metadata.bitmapArea().isEmpty()) {
-      used.add(new SectorRange(behindSuperblock(), member.dataOffset())); // it may be anywhere
+      // The bitmap may be anywhere in this range.
+      used.add(new SectorRange(behindSuperblock(), member.dataOffset()));
     }
     long log = member.superOffset() + member.bblogOffset();
     if (member.bblogSize() > 0 && log >= 0) {
@@ -103,7 +104,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     return ranges.stream().anyMatch(free -> free.contains(range));
   }
 
-  /** Whether there is nothing but zeroes, as on most members. */
+  /** Returns whether the ranges contain only zeroes, as they do on most members. */
   boolean isBlank(AlignedReader reader) throws IOException {
     for (SectorRange range : steps()) {
       if (!PlainLook.isZero(reader.read(range.startBytes(), (int) range.lengthBytes()))) {
@@ -113,7 +114,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     return true;
   }
 
-  /** A copy of what stands here, and of nothing else. */
+  /** Returns a partial disk image that contains only these ranges. */
   DiskSketch sketch(AlignedReader reader) throws IOException {
     var sketch = new DiskSketch(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
     try {
@@ -130,7 +131,7 @@ record FreePlaces(ImmutableList<SectorRange> ranges) {
     }
   }
 
-  /** Makes all of it zeroes, so that nobody is found here any more; not flushed. */
+  /** Zeroes the ranges, so that no signature is found there any more. Does not flush. */
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.pastBadSectors(device);
     for (SectorRange range : steps()) {

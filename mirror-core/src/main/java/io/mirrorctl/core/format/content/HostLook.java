@@ -7,15 +7,21 @@ import io.mirrorctl.core.format.AlignedReader;
 import java.io.IOException;
 import java.util.Optional;
 
-/** What the host's libblkid finds on a disk, in people's words; nothing where there is none. */
+/**
+ * Describes in human-readable form what the host's libblkid finds on a disk. Finds nothing if the
+ * host lacks the library.
+ */
 final class HostLook {
-  /** Found by looser marks than here: an empty table, or one that chance can make. */
+  /**
+   * Types that libblkid detects by looser criteria than mirrorctl, so that it may report an empty
+   * table or a coincidental match.
+   */
   private static final ImmutableSet<String> LOOSE =
       ImmutableSet.of("dos partition table", "atari partition table");
 
   private static final ImmutableSet<String> EXT = ImmutableSet.of("ext2", "ext3", "ext4");
 
-  /** Found here, too, and then looked at more closely; see {@link LaterOwner}. */
+  /** Types that mirrorctl detects itself and then examines more closely; see {@link LaterOwner}. */
   private static final ImmutableSet<String> KNOWN_HERE =
       ImmutableSet.of(
           "gpt partition table",
@@ -25,8 +31,8 @@ final class HostLook {
           "linux_raid_member");
 
   /**
-   * As {@link Signature#takesSector8}: a good superblock there is younger. Two bytes are the whole
-   * mark of some, and those would be found by chance.
+   * Types that must be older than a valid superblock, as in {@link Signature#takesSector8}. Some
+   * have a signature of only two bytes, which could match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(
@@ -65,12 +71,12 @@ final class HostLook {
 
   private HostLook() {}
 
-  /** The first thing found on a disk that is no member. */
+  /** Returns the first signature found on a disk that is not a member. */
   static Optional<String> find(AlignedReader reader) throws IOException {
     return find(FreePlaces.ofDisk(reader.deviceSectors()), reader, LOOSE);
   }
 
-  /** The same, besides ext2, ext3 and ext4. */
+  /** Like {@link #find(AlignedReader)}, but ignores ext2, ext3 and ext4. */
   static Optional<String> findBesideExt(AlignedReader reader) throws IOException {
     return find(
         FreePlaces.ofDisk(reader.deviceSectors()),
@@ -78,7 +84,10 @@ final class HostLook {
         ImmutableSet.<String>builder().addAll(LOOSE).addAll(EXT).build());
   }
 
-  /** What may have come into the free places of a member after its superblock. */
+  /**
+   * Returns a signature that may have been written to a member's unused ranges after its superblock
+   * was written.
+   */
   static Optional<String> findBesideSuperblock(FreePlaces free, AlignedReader reader)
       throws IOException {
     return find(

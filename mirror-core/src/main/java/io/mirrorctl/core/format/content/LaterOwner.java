@@ -13,14 +13,15 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An owner that may have taken a disk after it was a member: a superblock of version 1.2 survives
- * many a partition table and pool that was put on the disk later, and what it says is history then.
+ * Detects whether another owner may have taken over a disk after it was a member. A version 1.2
+ * superblock survives many partition tables and pools that are created on the disk later, and is
+ * then obsolete.
  *
- * <p>Looked at is what md does not write: the 4096 bytes before the superblock, the gap before the
- * data, the space after the data. What lies in the data belongs to the array. An owner that would
- * have overwritten the superblock was there before it, and does not count; nor does a pool that was
- * last written before the array was made. An MBR counts unless the content of its partitions shows
- * that the MBR is older; see {@link TableAge}.
+ * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the
+ * gap before the data, and the space after the data. Anything within the data belongs to the array.
+ * An owner that would have overwritten the superblock must have preceded it, and is ignored. So is
+ * a pool that was last written before the array was created. An MBR counts unless the contents of
+ * its partitions show that the MBR is older; see {@link TableAge}.
  */
 public final class LaterOwner {
   private static final SectorRange SUPERBLOCK =
@@ -29,9 +30,10 @@ public final class LaterOwner {
   private LaterOwner() {}
 
   /**
-   * What was found, for people; empty if the disk is no member, or nothing speaks against it.
+   * Returns a human-readable description of a later owner, or empty if the disk is not a member or
+   * there is no sign of such an owner.
    *
-   * @param metadata of this device
+   * @param metadata the metadata of this device
    * @throws IOException if the device cannot be read
    */
   public static Optional<String> find(BlockDevice device, MemberMetadata metadata)
@@ -72,7 +74,9 @@ public final class LaterOwner {
     return later ? Optional.of(Pools.ZFS) : Optional.empty();
   }
 
-  /** An array of which the disk became a member by a superblock at another place. */
+  /**
+   * Finds another array that the disk has joined since, with a superblock at a different location.
+   */
   private static Optional<String> findArray(AlignedReader reader, Superblock member)
       throws IOException {
     return SuperblockSearch.everywhere(reader).stream()
@@ -85,8 +89,8 @@ public final class LaterOwner {
   }
 
   /**
-   * Leaves nothing where an owner would be found. What stands in the places of metadata and data
-   * stays.
+   * Erases all areas in which an owner would be detected. The metadata and data areas are not
+   * changed.
    */
   public static void erase(BlockDevice device, MemberMetadata metadata) throws IOException {
     if (metadata.superblock() instanceof SuperblockRead.Valid(Superblock member)) {
@@ -95,8 +99,8 @@ public final class LaterOwner {
   }
 
   /**
-   * The same of a disk that is to become a member, and whose data will begin at this sector; before
-   * anything is written there.
+   * Like {@link #erase}, for a disk that is about to become a member with its data at the given
+   * sector. Must be called before anything is written to the disk.
    */
   public static void eraseBefore(BlockDevice device, long dataOffset) throws IOException {
     FreePlaces.before(dataOffset, device.sizeBytes() / SectorRange.SECTOR_BYTES).clear(device);

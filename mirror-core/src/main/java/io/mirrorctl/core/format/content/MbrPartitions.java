@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
 import java.util.LinkedHashSet;
 import java.util.Set;
 
-/** Lists the partitions of an MBR, with the logical ones in an extended partition. */
+/** Lists the partitions of an MBR, including the logical partitions in an extended partition. */
 final class MbrPartitions {
   private static final ImmutableSet<Integer> EXTENDED = ImmutableSet.of(0x05, 0x0F, 0x85);
   private static final int START = 8;
@@ -25,8 +25,8 @@ final class MbrPartitions {
   }
 
   /**
-   * Their places, as far as they lie on the device. A table counts in the logical blocks of the
-   * disk that it was made on, but does not record their size: both usual sizes are tried.
+   * Returns the partitions' ranges, limited to the device. A table uses the logical block size of
+   * the disk on which it was created but does not record that size, so both common sizes are tried.
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();
@@ -50,7 +50,10 @@ final class MbrPartitions {
     }
   }
 
-  /** Follows the chain of tables, each with one partition and the place of the next table. */
+  /**
+   * Follows the chain of tables, each of which has one partition and the location of the next
+   * table.
+   */
   private void addLogical(long extended) throws IOException {
     long at = extended;
     for (int i = 0; i < MOST_LOGICAL && at > 0 && at < reader.deviceSectors(); i++) {

@@ -13,7 +13,7 @@ import java.util.Optional;
 import java.util.function.IntPredicate;
 import java.util.zip.CRC32;
 
-/** Looks for partition tables at both ends of a device. */
+/** Detects partition tables at both ends of a device. */
 final class PartitionTables {
   static final int MBR_TABLE = 446;
   static final int MBR_SIGNATURE = 510;
@@ -33,7 +33,7 @@ final class PartitionTables {
 
   private PartitionTables() {}
 
-  /** A table on a disk, if it may still have a partition. */
+  /** Returns a description of the disk's partition table, if it may still contain a partition. */
   static Optional<String> find(AlignedReader reader) throws IOException {
     long bytes = reader.deviceSectors() * SectorRange.SECTOR_BYTES;
     for (int block : LOGICAL_BLOCKS) {
@@ -45,9 +45,9 @@ final class PartitionTables {
   }
 
   /**
-   * A table that may be younger than the superblock of version 1.2 on the same device. A GPT goes
-   * over the superblock's place, so that an older one is no longer whole; the age of an MBR shows
-   * in its partitions.
+   * Returns a description of a partition table that may be newer than the version 1.2 superblock on
+   * the same device. A GPT overlaps the superblock's location, so an older GPT is no longer intact.
+   * The age of an MBR is inferred from its partitions.
    */
   static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
       throws IOException {
@@ -60,14 +60,14 @@ final class PartitionTables {
         : Optional.empty();
   }
 
-  /** The partitions of an MBR on a member, whatever is in them. */
+  /** Returns the partitions of an MBR on a member, regardless of their contents. */
   static ImmutableSet<SectorRange> partitions(AlignedReader reader) throws IOException {
     return hasPartition(mbr(reader), type -> type != PROTECTIVE)
         ? MbrPartitions.list(reader)
         : ImmutableSet.of();
   }
 
-  /** Those of them that hold data of a kind that is not known. */
+  /** Returns the MBR partitions that contain data of an unknown kind. */
   static ImmutableList<SectorRange> unnamedPartitions(AlignedReader reader, Superblock member)
       throws IOException {
     return partitions(reader).isEmpty()
@@ -80,12 +80,12 @@ final class PartitionTables {
     return magic.remaining() == Long.BYTES && magic.getLong(0) == GPT;
   }
 
-  /** The first sector; with nothing in it if the device has none. */
+  /** Returns the first sector, or a blank sector if the device has none. */
   static ByteBuffer mbr(AlignedReader reader) throws IOException {
     return sector(reader, 0);
   }
 
-  /** A copy of any sector, likewise. */
+  /** Returns a copy of a sector, or a blank sector if it is beyond the end of the device. */
   static ByteBuffer sector(AlignedReader reader, long number) throws IOException {
     ByteBuffer sector = ByteBuffer.allocate(SectorRange.SECTOR_BYTES);
     return sector
@@ -94,21 +94,24 @@ final class PartitionTables {
         .order(ByteOrder.LITTLE_ENDIAN);
   }
 
-  /** Whether it is an MBR, with partitions or not, and not the boot sector of a file system. */
+  /**
+   * Returns whether a sector is an MBR, with or without partitions, rather than the boot sector of
+   * a file system.
+   */
   static boolean isMbr(ByteBuffer sector) {
     boolean plausible = sector.getShort(MBR_SIGNATURE) == (short) 0xAA55;
     for (int i = 0; i < MBR_ENTRIES; i++) {
-      plausible &= (sector.get(entry(i)) & 0x7F) == 0; // bootable or not
+      plausible &= (sector.get(entry(i)) & 0x7F) == 0; // Only the bootable flag may be set.
     }
     return plausible;
   }
 
-  /** Where an entry of the table begins. */
+  /** Returns the offset of a table entry. */
   static int entry(int number) {
     return MBR_TABLE + number * MBR_ENTRY_BYTES;
   }
 
-  /** An entry's kind of partition; 0 if it has none. */
+  /** Returns an entry's partition type, or 0 if the entry is unused. */
   static int type(ByteBuffer sector, int entry) {
     return Byte.toUnsignedInt(sector.get(entry(entry) + MBR_TYPE));
   }
@@ -122,7 +125,7 @@ final class PartitionTables {
     return found && isMbr(sector);
   }
 
-  /** Whether the first table's header and entries have the checksums that it says. */
+  /** Returns whether the header and entries of the primary GPT match their checksums. */
   private static boolean isWholeGpt(AlignedReader reader) throws IOException {
     if (!isGpt(reader, SectorRange.SECTOR_BYTES)) {
       return false;

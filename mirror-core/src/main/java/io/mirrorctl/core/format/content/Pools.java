@@ -7,7 +7,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.OptionalLong;
 
-/** Looks at what volume managers write about themselves, to find out when they wrote it. */
+/**
+ * Reads the on-disk labels of volume managers (ZFS and LVM), to determine when they were written.
+ */
 final class Pools {
   static final String ZFS = "a member of a ZFS pool";
 
@@ -24,10 +26,11 @@ final class Pools {
   private Pools() {}
 
   /**
-   * When a member of a ZFS pool was last written, in seconds since 1970, by the labels at the start
-   * of the device; 0 if they do not say, empty if there are none.
+   * Returns when a member of a ZFS pool was last written, in seconds since 1970, according to the
+   * labels at the start of the device. Returns 0 if the labels give no time, or empty if there are
+   * no labels.
    *
-   * @param looked where they count
+   * @param looked the ranges in which labels are considered
    */
   static OptionalLong zfsWritten(AlignedReader reader, FreePlaces looked) throws IOException {
     long latest = -1;
@@ -47,8 +50,8 @@ final class Pools {
   }
 
   /**
-   * Whether the LVM label in this sector has its volume group's text in this range, which is
-   * another's now.
+   * Returns whether the LVM label in the given sector places its volume group's metadata text in
+   * the given range, which now has another owner.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {
@@ -58,7 +61,8 @@ final class Pools {
     if (at < 0 || at > SectorRange.SECTOR_BYTES) {
       return false;
     }
-    // two lists of areas, for data and for text, each ended by an empty one
+    // The label has two lists of areas, for data and for metadata text. Each list ends with an
+    // empty entry.
     for (int area = at + LVM_AREAS;
         area + LVM_AREA_BYTES <= label.limit();
         area += LVM_AREA_BYTES) {

@@ -12,14 +12,16 @@ import java.util.Map;
 import java.util.function.Predicate;
 
 /**
- * Bytes that identify what is on a disk: the most common ones, named in people's words. The host's
- * libblkid knows more of file systems and volumes, and nothing of disk images.
+ * A byte signature that identifies the contents of a disk. This class lists the most common
+ * signatures, with human-readable names. The host's libblkid knows more file systems and volumes,
+ * but no disk images.
  *
- * @param what for people
- * @param offset from the start of the device; if negative, from its end
- * @param bytes each char is one byte
- * @param takesSector8 a program that puts it on a disk also writes where a member of version 1.2
- *     has its superblock, so that what stands beside a good one is older than that
+ * @param what a human-readable description of the contents
+ * @param offset the offset from the start of the device, or from its end if negative
+ * @param bytes the signature, with one byte per char
+ * @param takesSector8 whether a program that writes this signature also overwrites the location of
+ *     a version 1.2 superblock, so that the signature must be older than any valid superblock on
+ *     the same disk
  */
 record Signature(String what, long offset, String bytes, boolean takesSector8) {
   private static final String LVM = "an LVM physical volume";
@@ -64,7 +66,8 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
     for (int sector = 0; sector < 4; sector++) {
       list.add(part(LVM, sector * 512L, "LABELONE"));
     }
-    // the first page that is swapped out goes to sector 8, and before that there is nothing to lose
+    // The first page that is swapped out is written to sector 8, and until then there is no data to
+    // lose.
     for (int page = 4096; page <= 65536; page *= 2) {
       list.add(whole("swap space", page - 10L, "SWAPSPACE2"));
       list.add(whole("swap space", page - 10L, "SWAP-SPACE"));
@@ -93,9 +96,9 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
   }
 
   /**
-   * Those that are on a device, in the order of the table.
+   * Returns the signatures that are present on a device, in the order of the table.
    *
-   * @param counts which of them are looked for, by the sectors they lie in
+   * @param counts selects the signatures to search for, by the sectors that they occupy
    */
   static ImmutableList<Signature> find(AlignedReader reader, Predicate<SectorRange> counts)
       throws IOException {
@@ -113,7 +116,10 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
     return found.build();
   }
 
-  /** On a device of this size; negative if that has no room for it. */
+  /**
+   * Returns the signature's offset on a device of the given size. The result is negative if the
+   * device is too small.
+   */
   private long place(long deviceBytes) {
     return offset < 0 ? deviceBytes + offset : offset;
   }
@@ -122,7 +128,7 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
     return ByteBuffer.wrap(bytes.getBytes(StandardCharsets.ISO_8859_1));
   }
 
-  /** Reads once what lies close together. */
+  /** A read cache, so that signatures that are close together need only one read. */
   private static final class Window {
     private static final int BYTES = 8192;
 

@@ -12,21 +12,24 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * Decides whether an MBR was on a disk before the disk became a member, by what lies at the start
- * of its partitions. It is history if nobody can have used any of them since: nothing is there that
- * has a name, or a file system that is older than the array, or one that was made in the array.
- * What does not record its time may be younger; so may everything if a clock was wrong. Of data
- * without a name {@link UnnamedData} judges.
+ * Decides whether an MBR was on a disk before the disk became a member, from the contents at the
+ * start of its partitions. The MBR is obsolete if none of its partitions can have been used since.
+ * That is the case if a partition has no recognized contents, or a file system that is older than
+ * the array, or a file system that was created inside the array. Contents without a timestamp may
+ * be newer, and so may any contents if a clock was wrong. {@link UnnamedData} evaluates
+ * unrecognized data.
  *
- * <p>A partition often begins where the array's data do and is as long. A file system there is the
- * array's own only if the array was updated after it was made, so that a later partition's is not
- * taken for it; or if the partition has no room for it.
+ * <p>A partition often has the same start and length as the array's data. A file system there
+ * belongs to the array only if the array was updated after the file system was created, which
+ * excludes the file system of a later partition, or if the file system does not fit into the
+ * partition.
  *
- * <p>Where a partition begins long before the array's data, as on most disks of Linux arrays, and
- * nothing is there, nobody has used it: what follows is the array's.
+ * <p>If a partition begins well before the array's data, as on most disks of Linux arrays, and its
+ * beginning is blank, the partition has not been used and the data that follows belongs to the
+ * array.
  */
 final class TableAge {
-  /** Clocks that were never set begin with 1970, 1980 or 2000. */
+  /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
   /** Any user of a partition writes something within this many sectors of its start. */
@@ -46,7 +49,7 @@ final class TableAge {
         FIRST_TIME <= created && created <= updated && updated <= now.getEpochSecond();
   }
 
-  /** Whether the table on this disk is older than the array. */
+  /** Returns whether the partition table on the disk is older than the array. */
   boolean isHistory(AlignedReader disk) throws IOException {
     for (SectorRange partition : MbrPartitions.list(disk)) {
       if (mayBeInUse(partition, disk.within(partition))) {
@@ -56,7 +59,7 @@ final class TableAge {
     return true;
   }
 
-  /** Partitions that hold something of unknown kind and age. */
+  /** Returns the partitions that contain data of unknown kind and age. */
   ImmutableList<SectorRange> unnamed(AlignedReader disk) throws IOException {
     var unnamed = ImmutableList.<SectorRange>builder();
     for (SectorRange place : MbrPartitions.list(disk)) {
@@ -70,7 +73,10 @@ final class TableAge {
     return unnamed.build();
   }
 
-  /** Whether nothing is at its ends, or at its beginning if the array's data come later. */
+  /**
+   * Returns whether a partition is blank at both ends, or at its beginning if the array's data
+   * starts later.
+   */
   private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
     long ownSectors = member.dataOffset() - place.start();
     return FreePlaces.ofDisk(partition.deviceSectors()).isBlank(partition)
@@ -87,7 +93,7 @@ final class TableAge {
     long size = known.size() == 1 ? VolumeSize.read(partition) : 0;
     boolean fillsArray = place.start() == member.dataOffset() && fillsArray(size);
     if (fillsArray && size > place.length()) {
-      return false; // it was never made in this partition
+      return false; // The file system cannot have been created in this partition.
     }
     if (!known.stream().allMatch(Signature::isExt)
         || Pools.zfsWritten(partition, FreePlaces.ofDisk(partition.deviceSectors())).isPresent()
@@ -95,7 +101,8 @@ final class TableAge {
       return true;
     }
     if (known.isEmpty()) {
-      return !DiskSketch.isOfUse(); // the table here does not know all that has a name
+      // Without libblkid, the built-in signature table may have missed a known format.
+      return !DiskSketch.isOfUse();
     }
     FileSystemAge found = FileSystemAge.read(partition);
     return !clocksWereRight
@@ -104,15 +111,15 @@ final class TableAge {
         || !(isOlder(found) || (fillsArray && isOfTheArray(found)));
   }
 
-  /** Whether nobody used it since the array was made. */
+  /** Returns whether the file system has not been used since the array was created. */
   private boolean isOlder(FileSystemAge found) {
     return found.made() < created && found.written() <= created;
   }
 
   /**
-   * Whether it can only have been used through the array. What was written after the array's last
-   * update is the array's if both were in use until a crash; somebody who mounted the partition to
-   * save the data would have unmounted it.
+   * Returns whether the file system can only have been used through the array. Writes after the
+   * array's last update belong to the array if both were in use until a crash, because a user who
+   * mounted the partition to rescue the data would have unmounted it.
    */
   private boolean isOfTheArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(Feature.CLUSTERED);
@@ -126,11 +133,11 @@ final class TableAge {
   }
 
   /**
-   * What an ext2, ext3 or ext4 file system records about itself.
+   * The timestamps and state that an ext2, ext3 or ext4 file system records.
    *
-   * @param made when, in seconds since 1970; 0 if it does not say
-   * @param written when it was last mounted or written, likewise
-   * @param inUse whether it was mounted, and never unmounted
+   * @param made the creation time in seconds since 1970; 0 if it is not recorded
+   * @param written the time of the last mount or write, in the same format
+   * @param inUse whether the file system was mounted and never unmounted
    */
   record FileSystemAge(long made, long written, boolean inUse) {
     private static final int SUPERBLOCK = 1024;
@@ -146,7 +153,7 @@ final class TableAge {
     private static final int UNMOUNTED = 1;
     private static final int RECOVER = 0x4;
 
-    /** Of the file system that is on a device. */
+    /** Reads the timestamps of the file system on a device. */
     static FileSystemAge read(AlignedReader reader) throws IOException {
       ByteBuffer b = reader.read(SUPERBLOCK, SUPERBLOCK);
       if (b.remaining() < SUPERBLOCK) {

@@ -11,9 +11,9 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * Data that nobody knows by name, in the partitions of a member's MBR. They are what the array
- * holds there, or somebody put them there after the disk was a member. Another member shows which:
- * it has the same data, or not.
+ * Evaluates unrecognized data in the partitions of a member's MBR. Such data is either part of the
+ * array's contents, or was written after the disk stopped being a member. A comparison with another
+ * member shows which, because that member has the same data only in the first case.
  */
 public final class UnnamedData {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;
@@ -28,7 +28,7 @@ public final class UnnamedData {
     }
   }
 
-  /** Whether there are any. */
+  /** Returns whether the disk has partitions with unrecognized data. */
   public static boolean isOn(Copy disk) throws IOException {
     return !PartitionTables.unnamedPartitions(
             AlignedReader.pastBadSectors(disk.device()), disk.member())
@@ -36,9 +36,10 @@ public final class UnnamedData {
   }
 
   /**
-   * Whether there are some that no other member has.
+   * Returns whether the disk has unrecognized data that no other member has.
    *
-   * @param others members that hold the same as this one, but for what was written last
+   * @param others members that have the same contents as this disk, except for the most recent
+   *     writes
    */
   public static boolean isForeign(Copy disk, List<Copy> others) throws IOException {
     var reader = AlignedReader.pastBadSectors(disk.device());
@@ -47,7 +48,10 @@ public final class UnnamedData {
             disk, others, reader, PartitionTables.unnamedPartitions(reader, disk.member()));
   }
 
-  /** The same of data of any kind, which may have a name. */
+  /**
+   * Like {@link #isForeign(Copy, List)}, but for partitions with any kind of data, whether or not
+   * it is recognized.
+   */
   public static boolean isAnyForeign(Copy disk, List<Copy> others) throws IOException {
     var reader = AlignedReader.pastBadSectors(disk.device());
     return !others.isEmpty() && isForeign(disk, others, reader, PartitionTables.partitions(reader));
@@ -82,7 +86,10 @@ public final class UnnamedData {
     return ByteBuffer.allocate(read.remaining()).put(read).flip();
   }
 
-  /** Whether most blocks with anything in them are equal: a crash leaves a few that are not. */
+  /**
+   * Returns whether at least half of the nonzero blocks are equal. A crash can leave a few blocks
+   * that differ.
+   */
   private static boolean isAlike(ByteBuffer own, ByteBuffer other) {
     int blocks = 0;
     int equal = 0;

@@ -6,7 +6,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
-/** Reads how large a device was when a file system or an LVM volume was put on it. */
+/** Reads the size that a device had when a file system or LVM volume was created on it. */
 final class VolumeSize {
   private static final int XFS = 0x58465342; // "XFSB"
   private static final int EXT = 1024;
@@ -18,7 +18,10 @@ final class VolumeSize {
 
   private VolumeSize() {}
 
-  /** In sectors, a little less than the device had; 0 if that is not known. */
+  /**
+   * Returns the size in sectors, which may be slightly less than the device's size, or 0 if it is
+   * unknown.
+   */
   static long read(AlignedReader reader) throws IOException {
     ByteBuffer head = ByteBuffer.allocate(2 * EXT).order(ByteOrder.LITTLE_ENDIAN);
     head.put(reader.read(0, head.capacity())).clear();

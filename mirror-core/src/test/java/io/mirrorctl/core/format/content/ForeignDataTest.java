@@ -92,17 +92,17 @@ class ForeignDataTest {
     assertThat(ForeignData.find(device(empty.fill(446 + 3 * 16 + 4, 1, 0x83))))
         .contains("an MBR partition table");
     assertThat(ForeignData.find(device(empty.fill(511, 1, 0))))
-        .contains("data of a kind that is not known, at byte 0");
+        .contains("data of an unknown type, at byte 0");
   }
 
-  /** A byte near the ends, or 2 MiB anywhere. */
+  /** The data is one byte near either end, or 2 MiB anywhere. */
   @ParameterizedTest
   @CsvSource({"0, 1", "700000, 1", "104857599, 1", "20000000, 2097152", "70000000, 2097152"})
   void whatNobodyKnowsIsNoEmptiness(int offset, int length) throws IOException {
     byte[] disk = new byte[100 << 20];
     Arrays.fill(disk, offset, offset + length, (byte) 'x');
     assertThat(ForeignData.find(new MemoryImage(disk)).orElseThrow())
-        .startsWith("data of a kind that is not known");
+        .startsWith("data of an unknown type");
   }
 
   @Test
@@ -114,11 +114,14 @@ class ForeignDataTest {
     }
     try (FileDevice device = FileDevice.open(file, new DeviceAccess.ReadOnly())) {
       assertThat(ForeignData.find(device))
-          .contains("data of a kind that is not known, at byte " + (300L << 30));
+          .contains("data of an unknown type, at byte " + (300L << 30));
     }
   }
 
-  /** As a member whose superblock was zeroed, which gives up what else is on it. */
+  /**
+   * This is the case of a member whose superblock was zeroed, which abandons the rest of its
+   * content.
+   */
   @Test
   void aFormerMemberIsEmptyButForANewOwner() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.internal());

@@ -61,7 +61,7 @@ class LaterOwnerTest {
     return LaterOwner.find(device, MemberMetadata.read(device));
   }
 
-  /** With a partition that holds an encrypted volume, which does not tell its age. */
+  /** Adds a partition that holds an encrypted volume, which does not record its age. */
   private static Head partition(Head head, int type) {
     ByteBuffer place = ByteBuffer.allocate(8).order(ByteOrder.LITTLE_ENDIAN);
     return head.fill(510, 1, 0x55)
@@ -112,7 +112,7 @@ class LaterOwnerTest {
     assertThat(find(member().put(offset, latin1(bytes)))).isEmpty();
   }
 
-  /** Releases that know of no notes look for owners there, too. */
+  /** Releases that do not support notes also search that area for owners. */
   @Test
   void aNoteIsNobodyWhereverItLies() throws IOException {
     var disk = new SimDisk("a", 4 << 20);
@@ -127,13 +127,16 @@ class LaterOwnerTest {
   @Test
   void anMbrCountsIfItHasAPartitionThatIsNotThereForAGpt() throws IOException {
     assertThat(find(partition(member(), 0x83))).contains("an MBR partition table");
-    assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0))).isEmpty(); // see TableAge
+    assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0))).isEmpty(); // See TableAge.
     assertThat(find(partition(member(), 0xEE))).isEmpty();
     assertThat(find(partition(member(), 0))).isEmpty();
     assertThat(find(partition(member(), 0x83).fill(446, 1, 'x'))).isEmpty();
   }
 
-  /** The usual one has its entries where the superblock is, which is whole: so that came later. */
+  /**
+   * A standard GPT has its entries where the superblock is. An intact superblock was therefore
+   * written later.
+   */
   @ParameterizedTest
   @CsvSource({"128, false", "4, true"})
   void aGptCountsIfItIsWholeBesideTheSuperblock(int entries, boolean counts) throws IOException {
@@ -192,7 +195,7 @@ class LaterOwnerTest {
   @Test
   void whatTheArraysDataAndBitmapHoldIsNoOwner() throws IOException {
     Head head = member();
-    partition(head, 0); // boot code may be there
+    partition(head, 0); // This area may contain boot code.
     for (int at = DATA; at < DATA + 4096; at += 512) {
       head.put(at, latin1("LABELONE"));
     }
@@ -207,7 +210,8 @@ class LaterOwnerTest {
   void theHostsLibraryKnowsMore() throws IOException {
     HostNeeds.require(DiskSketch.isOfUse(), "the library libblkid.so.1");
     assertThat(find(member().put(0, latin1("-rom1fs-"))).orElseThrow()).contains("romfs");
-    assertThat(find(new Head(SIZE).put(0, latin1("-rom1fs-")))).isEmpty(); // no member
+    // This disk is not a member.
+    assertThat(find(new Head(SIZE).put(0, latin1("-rom1fs-")))).isEmpty();
   }
 
   @Test

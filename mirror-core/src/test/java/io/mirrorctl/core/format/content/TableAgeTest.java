@@ -27,13 +27,13 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Disks with an MBR and an array, whose file systems are made by the host's own tools. */
+/** Tests disks that have both an MBR and an array. The host's own tools create the file systems. */
 class TableAgeTest {
   private static final long CREATED = 1_700_000_000;
   private static final long UPDATED = CREATED + 1000;
   private static final Instant NOW = Instant.ofEpochSecond(CREATED + 100_000);
 
-  /** Where the array's data begin, and most first partitions. */
+  /** The sector at which the array's data, and most first partitions, begin. */
   private static final long DATA = 2048;
 
   private static final long END = Samples.DEVICE_SECTORS;
@@ -62,7 +62,7 @@ class TableAgeTest {
     put(offset, ByteBuffer.wrap(latin1.getBytes(StandardCharsets.ISO_8859_1)));
   }
 
-  /** Writes an entry of the table in this sector. */
+  /** Writes an entry of the partition table in the given sector. */
   private void partition(long table, int entry, int type, long start, long length)
       throws IOException {
     ByteBuffer b = ByteBuffer.allocate(16).order(ByteOrder.LITTLE_ENDIAN);
@@ -117,17 +117,21 @@ class TableAgeTest {
     assertThat(isHistory(member().dataOffset(4096).dataSize(END - 4096), NOW)).isEqualTo(history);
   }
 
-  /** The partition is as long as the array: only the times tell whose file system it is. */
+  /**
+   * The partition is as long as the array, so only the timestamps show to which of them the file
+   * system belongs.
+   */
   @ParameterizedTest
   @CsvSource({
-    "-1, -1, true, true", // made before the array, which was never written to
-    "-1, 500, true, true", // and used in the array
+    "-1, -1, true, true", // The file system was created before the array, which was never written
+                          // to.
+    "-1, 500, true, true", // It was also used in the array.
     "-1, 1001, true, false",
     "-1, 1001, false, false",
-    "500, 1000, true, true", // the array's own
-    "500, 1001, true, false", // nobody can have written to an array that was stopped
-    "500, 1001, false, false", // the partition may have been mounted to save the data
-    "1000, 1000, true, false", // in the same second: either
+    "500, 1000, true, true", // The file system belongs to the array.
+    "500, 1001, true, false", // A stopped array cannot have been written to.
+    "500, 1001, false, false", // The partition may have been mounted to rescue the data.
+    "1000, 1000, true, false", // Within the same second, either is possible.
     "1001, 1001, true, false",
     "1001, 1001, false, false",
     "200000, 200000, true, false"
@@ -159,7 +163,7 @@ class TableAgeTest {
     assertThat(isHistory(member, NOW)).isEqualTo(history);
   }
 
-  /** Sizes as mkfs.xfs, mkfs.btrfs and pvcreate write them. */
+  /** The sizes are encoded as mkfs.xfs, mkfs.btrfs and pvcreate write them. */
   @ParameterizedTest
   @CsvSource({"ext4", "xfs", "btrfs", "lvm"})
   void whatThePartitionHasNoRoomForIsTheArraysOwn(String kind) throws IOException {
@@ -185,16 +189,18 @@ class TableAgeTest {
     partition(0, 0, LINUX, DATA, END - DATA);
     assertThat(isHistory()).isFalse();
     partition(0, 0, LINUX, DATA + 2048, 16384);
-    assertThat(isHistory()).isTrue(); // nothing begins there
+    assertThat(isHistory()).isTrue(); // No file system begins there.
   }
 
   /**
-   * As on disks that were partitioned before Linux made an array of them: what has a name at the
-   * partition's end is in the array, and nothing is where its own would begin.
+   * This happens on disks that were partitioned before Linux created an array on them. A recognized
+   * signature at the partition's end is inside the array, and there is nothing where the
+   * partition's own content would begin.
    */
   @Test
   void aPartitionWithNothingBeforeTheArraysDataIsHistory() throws IOException {
-    long data = 16 * DATA; // behind the partition also if its table counts in blocks of 4096 bytes
+    // This is after the partition even if its table counts in blocks of 4096 bytes.
+    long data = 16 * DATA;
     Superblock.Builder member = member().dataOffset(data).dataSize(END - data);
     partition(0, 0, LINUX, DATA, END - DATA);
     put(END * 512 - 512, "conectix");
@@ -216,7 +222,7 @@ class TableAgeTest {
     partition(0, 0, LINUX, DATA, 16384);
     partition(0, 1, LINUX, DATA + 16384, 16384);
     assertThat(isHistory()).isTrue();
-    put(DATA * 512, "XFSB"); // then the array's data go over it
+    put(DATA * 512, "XFSB"); // The array's data then overlaps the partition.
     assertThat(isHistory()).isFalse();
     byte[] data = new byte[1 << 20];
     new Random(15).nextBytes(data);
@@ -242,7 +248,8 @@ class TableAgeTest {
     assertThat(isHistory()).isTrue();
     assertThat(isHistory(member(), Instant.ofEpochSecond(CREATED))).isFalse();
     assertThat(isHistory(member().utime(CREATED - 1), NOW)).isFalse();
-    makeExt4(DATA, END, 946_684_900); // some minutes after the year 2000 began
+    // This time is a few minutes after the start of the year 2000.
+    makeExt4(DATA, END, 946_684_900);
     assertThat(isHistory()).isFalse();
   }
 
@@ -252,7 +259,7 @@ class TableAgeTest {
     partition(8192, 0, LINUX, 64, 8000);
     partition(8192, 1, 0x05, 16384, 16384);
     partition(8192 + 16384, 0, LINUX, 64, 16000);
-    partition(8192 + 16384, 1, 0x05, 0, 16384); // back to the first
+    partition(8192 + 16384, 1, 0x05, 0, 16384); // This entry points back to the first one.
     assertThat(isHistory()).isTrue();
     makeExt4(8192 + 16384 + 64, 8192 + 16384 + 64 + 16000, UPDATED + 5);
     assertThat(isHistory()).isFalse();

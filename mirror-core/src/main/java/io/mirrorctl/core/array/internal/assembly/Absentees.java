@@ -16,11 +16,11 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * Members that the freshest superblock counts on and that are not at hand, or not as such: whether
- * the array may start without them.
+ * The members that the freshest superblock expects but that are unavailable or unusable. This class
+ * decides whether the array may start without them.
  *
- * @param placed the disks at hand
- * @param numbers of the absent ones, as in {@link Superblock#devNumber}
+ * @param placed the available disks
+ * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
  */
 public record Absentees(
     List<Placed> placed, Superblock freshest, ImmutableSortedSet<Integer> numbers) {
@@ -37,10 +37,12 @@ public record Absentees(
   }
 
   /**
-   * Returns what people should know about an array that starts without them.
+   * Checks that the array may start without the missing members, and returns notices for the
+   * operator.
    *
-   * @param alone no other node has the array in use, so none writes to those that are absent here
-   * @throws ArrayException if it must not
+   * @param alone whether no other node is using the array, so that no node writes to the members
+   *     that are missing here
+   * @throws ArrayException if the array must not start
    */
   List<String> check(ArrayOptions options, boolean alone) throws ArrayException {
     if (alone && isWhole()) {
@@ -55,13 +57,15 @@ public record Absentees(
     }
     if (!alone) {
       throw ArrayException.refused(
-          "other nodes have the array in use with %s, not at hand here%s; start it with the disks that detail lists on such a node"
+          ("other nodes have the array in use with %s, not available here%s; start it"
+                  + " with the disks that detail lists on such a node")
               .formatted(described(), leftOut()));
     }
     List<String> replaced = replaced();
     Optional<Placed> doubtful = replacing();
     if (doubtful.isPresent()
-        && !(options.run() && (options.force() || options.readOnly()))) { // a look harms nothing
+        && !(options.run()
+            && (options.force() || options.readOnly()))) { // Read-only access does no harm.
       throw ArrayException.refused(
           "%s was being replaced by another disk (%s), which is unavailable and may now hold newer data; start the array with that disk%s"
               .formatted(
@@ -91,9 +95,9 @@ public record Absentees(
   }
 
   /**
-   * Whether each of several roles has its member, in sync and no replacement. Then no disk went on
-   * without them: the superblocks of the remaining members record each removal, and the last
-   * in-sync member stays.
+   * Returns whether the array has several roles and each has an in-sync member that is not a
+   * replacement. In that case no disk has continued without these members, because the superblocks
+   * of the remaining members record each removal, and the last in-sync member is never removed.
    */
   private boolean isWhole() {
     long held =
@@ -106,7 +110,7 @@ public record Absentees(
     return held > 1 && held == freshest.raidDisks();
   }
 
-  /** Disks at hand whose role belongs to an absent one by now. */
+  /** Describes the available disks whose role now belongs to a missing disk. */
   private List<String> replaced() {
     List<String> replaced = new ArrayList<>();
     for (Placed place : placed) {
@@ -122,8 +126,8 @@ public record Absentees(
   }
 
   /**
-   * A member at hand that an absent one was to replace, and perhaps has: of that only the members
-   * that stayed would know.
+   * Returns an available member that a missing disk was about to replace. The replacement may have
+   * completed, which only the remaining members would have recorded.
    */
   private Optional<Placed> replacing() {
     return placed.stream()

@@ -10,16 +10,19 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * What the nodes that share an array must agree upon before any of them assembles it.
+ * The properties on which the nodes that share an array must agree before any of them assembles it.
  *
- * @param uuid of the array
- * @param kind of its bitmap; only arrays with a clustered one can be shared
- * @param slots how many nodes can have it in use at a time; 0 without a clustered bitmap
- * @param unit bytes in the largest sector of the members: the smallest request of a shared array
- * @param chunkBytes what one bit of the bitmap stands for; 0 without one
- * @param sizeBytes of the array
- * @param keepsRedo whether its end is taken for atomic writes, which every node has to know
- * @param keepsChecksums whether it has checksums, which every node has to keep
+ * @param uuid the UUID of the array
+ * @param kind the type of its bitmap; only arrays with a clustered bitmap can be shared
+ * @param slots the number of nodes that can use the array concurrently; 0 without a clustered
+ *     bitmap
+ * @param unit the largest sector size of the members in bytes, which is the smallest request on a
+ *     shared array
+ * @param chunkBytes the number of bytes that one bit of the bitmap covers; 0 without a bitmap
+ * @param sizeBytes the size of the array
+ * @param keepsRedo whether the end of the array is reserved for atomic writes, which every node has
+ *     to know
+ * @param keepsChecksums whether the array has checksums, which every node has to maintain
  */
 public record ArrayIdentity(
     UUID uuid,
@@ -31,7 +34,7 @@ public record ArrayIdentity(
     boolean keepsRedo,
     boolean keepsChecksums) {
 
-  /** Reads it from the members at hand, as an assembly of them would. */
+  /** Reads the identity from the available members, in the same way as an assembly would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
     return Assembly.read("", devices, looking, ClusterPort.singleNode(), DiskWatch.withoutLimit())
@@ -39,10 +42,10 @@ public record ArrayIdentity(
   }
 
   /**
-   * Refuses disks that cannot be assembled without anybody's word that the missing ones may be done
-   * without.
+   * Refuses disks that could be assembled only with the operator's consent to start without the
+   * missing members.
    *
-   * @throws ArrayException saying which members the others count on
+   * @throws ArrayException with a message that names the missing members
    */
   public static void checkWhole(List<? extends BlockDevice> devices) throws IOException {
     Assembly _ =

@@ -36,9 +36,9 @@ import java.util.Locale;
 import java.util.function.IntPredicate;
 
 /**
- * What the disks say when an array is assembled: which disks are its members, and the state of its
- * bitmap. Bits are taken from in-sync members only, and from all of them: one bit too many costs a
- * copy, one too few costs data.
+ * The state that is read from the disks when an array is assembled: which disks are members, and
+ * the state of the bitmap. Bits are read from all in-sync members and from no others. An extra bit
+ * only costs a copy, whereas a missing bit can lose data.
  */
 public final class Assembly {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -52,12 +52,12 @@ public final class Assembly {
   private final MemberSet members;
   private final BitmapHeader header;
 
-  /** The slots whose bits are this node's affair. */
+  /** The slots for whose bits this node is responsible. */
   private final IntPredicate ours;
 
   private final boolean bitmapLost;
 
-  /** Whether an internal bitmap takes the place of a lockless one. */
+  /** Whether an internal bitmap replaces a lockless one. */
   private final boolean wasLockless;
 
   private Assembly(
@@ -86,12 +86,12 @@ public final class Assembly {
   }
 
   /**
-   * Reads the disks for the node of this port: alone it answers for all slots, beside others for
-   * its own. Without other nodes to notify, a clustered array is refused unless the options say
-   * otherwise.
+   * Reads the disks for the node that the cluster port represents. A node that is alone is
+   * responsible for all slots; otherwise it is responsible only for its own. If there is no cluster
+   * to notify, a clustered array is refused unless the options allow it.
    *
-   * @param name of the array, by which its disks are known among those of others, if it is to start
-   *     whatever is missing
+   * @param name the name of the array, which distinguishes its disks from those of other arrays if
+   *     it is to start despite missing members
    */
   public static Assembly read(
       String name,
@@ -100,7 +100,7 @@ public final class Assembly {
       ClusterPort port,
       DiskWatch watch)
       throws IOException {
-    // what other nodes write to all members must not be missed by this one
+    // This node must not exclude a member to which other nodes write.
     boolean alone = port.otherSlots().isEmpty();
     Lineup lineup = Lineup.read(name, devices, options.run() && alone, options.force());
     AssemblyPlan told = AssemblyPlan.of(lineup.candidates(), options, alone);
@@ -116,7 +116,7 @@ public final class Assembly {
     BitmapKind kind = kind(plan);
     if (port.isShared() && kind != BitmapKind.CLUSTERED) {
       throw ArrayException.failed(
-          "the array's bitmap is %s; only an array with a clustered one can be used by several nodes"
+          "the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
               .formatted(kind.name().toLowerCase(Locale.ROOT)));
     }
     if (kind == BitmapKind.CLUSTERED
@@ -134,7 +134,7 @@ public final class Assembly {
     SectorSize sectorSize =
         SectorSizeDetection.recorded(plan)
             .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.last(0)));
-    // A joining node follows the others, which already serve the larger size.
+    // A joining node follows the other nodes, which already serve the larger size.
     if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
       throw sectorsTooLarge(plan, sectorSize);
     }
@@ -169,7 +169,10 @@ public final class Assembly {
         .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
-  /** Refuses what would have to be guessed, or would harm what newer programs wrote. */
+  /**
+   * Refuses layouts that would require guessing, or in which writing would damage what newer
+   * programs wrote.
+   */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
     long unit = unit(plan) / SectorRange.SECTOR_BYTES;
@@ -183,7 +186,7 @@ public final class Assembly {
       }
       if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
-            "%s: its data begins at sector %d, inside a sector of its own %d bytes"
+            "%s: its data begins at sector %d, which is inside a sector of the disk (%d bytes each)"
                 .formatted(candidate.disk(), own.dataOffset(), sector));
       }
       if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
@@ -192,7 +195,7 @@ public final class Assembly {
       long room = candidate.metadata().deviceSectors() - own.dataOffset();
       if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
         throw ArrayException.failed(
-            "%s ends inside a sector of %d bytes, which another member has"
+            "%s ends inside a sector of %d bytes, which is the sector size of another member"
                 .formatted(candidate.disk(), unit * SectorRange.SECTOR_BYTES));
       }
       if (place.isInSync()
@@ -212,14 +215,14 @@ public final class Assembly {
           && !isUntold(candidate, plan.freshest())) {
         throw ArrayException.failed(
             candidate.disk()
-                + ": has no place for the array's write-intent bitmap; leave the disk out and add"
-                + " it again");
+                + ": has no place for the array's write-intent bitmap; omit the disk and"
+                + " add it again");
       }
     }
     if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
       throw ArrayException.failed(
-          "no in-sync member has a readable header of bitmap slot 0, so nobody knows how many slots"
-              + " there are; --readonly assembles the array");
+          "no in-sync member has a readable header of bitmap slot 0, so the number of"
+              + " slots is unknown; --readonly assembles the array");
     }
   }
 
@@ -229,8 +232,8 @@ public final class Assembly {
   }
 
   /**
-   * After a crash during a change of kind, the members record both kinds: the newest superblocks
-   * count.
+   * Returns the bitmap type according to the newest superblocks. After a crash during a change of
+   * the type, the members may record different types.
    */
   private static BitmapKind kind(AssemblyPlan plan) {
     BitmapKind kind = BitmapKind.NONE;
@@ -246,7 +249,10 @@ public final class Assembly {
     return kind;
   }
 
-  /** Whether the disk has a bitmap that a node died before recording in the disk's superblock. */
+  /**
+   * Returns whether the disk has a bitmap that its superblock does not record, because a node died
+   * before updating the superblock.
+   */
   private static boolean isUntold(Candidate candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     return freshest.has(Feature.BITMAP_OFFSET)
@@ -275,8 +281,8 @@ public final class Assembly {
   }
 
   /**
-   * The header of slot 0 of an in-sync member, or null. Its events_cleared is the highest of all
-   * slots of all in-sync members: what any node cleared is cleared.
+   * Returns the header of slot 0 of an in-sync member, or null. Its events_cleared is the maximum
+   * over all slots of all in-sync members, because bits that any node has cleared count as cleared.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -294,7 +300,10 @@ public final class Assembly {
     return first == null ? null : first.toBuilder().eventsCleared(cleared).build();
   }
 
-  /** If no in-sync member can supply the bits of a slot, they may have any value. */
+  /**
+   * Returns whether each of this node's slots can be read from an in-sync member. Otherwise the
+   * bits of a slot may have any value.
+   */
   private static boolean areUsable(
       IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
     for (int slot = 0; slot < header.slots(); slot++) {
@@ -309,8 +318,8 @@ public final class Assembly {
   }
 
   /**
-   * Whether a member's copy of a slot may be believed. A bitmap with fewer events than its
-   * superblock missed updates; clustered slots lag by design.
+   * Returns whether a member's copy of a slot can be trusted. A bitmap with a lower event count
+   * than its superblock has missed updates, except that clustered slots lag by design.
    */
   private static boolean isUsable(Candidate candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
@@ -340,7 +349,10 @@ public final class Assembly {
         .build();
   }
 
-  /** For a bitmap that is made anew in the old one's room, or in memory only. */
+  /**
+   * Returns the chunk size for a bitmap that is recreated in the space of the old one, or exists
+   * only in memory.
+   */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
     long chunk = DEFAULT_CHUNK_BYTES;
@@ -358,18 +370,22 @@ public final class Assembly {
     return plan;
   }
 
-  /** What people should know, for example which disks are stale or were left out. */
+  /** Returns notices for the operator, for example about disks that are stale or were excluded. */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices =
         ImmutableList.<String>builder().addAll(lineup.notices()).addAll(plan.notices());
     if (wasLockless) {
       notices.add(
-          "it has an internal bitmap now, in place of its lockless one; all data is copied once, as members may differ where nothing was ever written");
+          "its lockless bitmap was replaced by an internal bitmap; all data is copied"
+              + " once, because members may differ where nothing was ever written");
     }
     return notices.build();
   }
 
-  /** Disks that do not belong to the array, or not any more; nothing of theirs is used. */
+  /**
+   * Returns the disks that do not belong to the array, or no longer do. None of their content is
+   * used.
+   */
   public List<BlockDevice> leftOut() {
     return ImmutableList.<BlockDevice>builder()
         .addAll(lineup.leftOut())
@@ -385,7 +401,7 @@ public final class Assembly {
     return members;
   }
 
-  /** The header for this node's slot, for the size that the superblocks say. */
+  /** Returns the header for this node's slot, with the size that the superblocks record. */
   public BitmapHeader header() {
     BitmapHeader.Builder own = header.toBuilder().syncSize(members.sizeSectors());
     return bitmapLost
@@ -400,8 +416,8 @@ public final class Assembly {
   }
 
   /**
-   * Bytes in the largest sector of all members that the array has or may get, at least 512: smaller
-   * requests are read, changed and written.
+   * Returns the largest sector size, in bytes, of all members that the array has or may get. The
+   * result is at least 512. Smaller requests need a read-modify-write.
    */
   public int unit() {
     return unit(plan);
@@ -428,19 +444,19 @@ public final class Assembly {
   }
 
   /**
-   * Whether there is a bitmap but not all of it may be believed: everything is resynced, and the
-   * header says stale until all bits are set on the members.
+   * Returns whether the array has a bitmap that cannot be fully trusted. The whole array is then
+   * resynced, and the header is marked as stale until all bits are set on the members.
    */
   public boolean isBitmapLost() {
     return bitmapLost;
   }
 
-  /** Whether a disk is to be filled that does not know of it. */
+  /** Returns whether a disk has to be rebuilt although its own superblock does not record that. */
   public boolean isAnyOlder() {
     return isAnyOlder;
   }
 
-  /** The highest trace of a slot that any disk has. */
+  /** Returns the highest trace of a slot on any disk. */
   public Trace lastTrace(int slot) {
     return traces.last(slot);
   }
@@ -458,8 +474,8 @@ public final class Assembly {
   }
 
   /**
-   * Every bit of this node's slots that an in-sync member has; without a bitmap all that
-   * resync_offset does not vouch for.
+   * Loads every bit of this node's slots that is set on any in-sync member. Without a bitmap, marks
+   * everything from resync_offset onward as needing a resync.
    */
   public void loadBits(WriteIntentBitmap bitmap) throws IOException {
     if (kind == BitmapKind.NONE) {
@@ -493,7 +509,10 @@ public final class Assembly {
     return kind == BitmapKind.CLUSTERED ? header.nodes() : 1;
   }
 
-  /** Empties the slots taken over; this node's own slot has to hold their bits durably by then. */
+  /**
+   * Clears the slots that this node has adopted. This node's own slot must already hold their bits
+   * durably.
+   */
   public void clearAdoptedSlots(MemberWrites writes, int own, long leastTrace) throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (slot != own && ours.test(slot)) {
@@ -516,7 +535,10 @@ public final class Assembly {
     });
   }
 
-  /** As found on an in-sync member; where none can be read, made from slot 0's. */
+  /**
+   * Returns the header of a slot from an in-sync member. If none is readable, derives it from the
+   * header of slot 0.
+   */
   private BitmapHeader headerOf(int slot) {
     for (AssemblyPlan.Placed place : plan.placed()) {
       List<BitmapHeaderRead> headers = place.candidate().metadata().bitmapHeaders();

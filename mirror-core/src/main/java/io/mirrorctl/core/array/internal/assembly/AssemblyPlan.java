@@ -19,17 +19,17 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * What each available disk is in the array, decided from their superblocks alone. Pure: reads and
- * writes nothing.
+ * The role and state of each available disk in an array, determined from the superblocks alone.
+ * This class performs no I/O.
  *
- * <p>Source of the rules: mdadm's Assemble.c and the kernel's super_1_validate; stricter where two
- * halves of an array went on alone.
+ * <p>The rules come from mdadm's Assemble.c and the kernel's super_1_validate, but are stricter
+ * about split brain.
  *
- * @param freshest the superblock that counts
- * @param placed every disk that belongs to the array with its role and state
- * @param superseded disks whose number is another one's by now: they are none of its members, and
- *     nothing that is said of that number is said of them
- * @param notices what people should know, for example which disks are stale
+ * @param freshest the authoritative superblock
+ * @param placed every disk that belongs to the array, with its role and state
+ * @param superseded the disks whose number now belongs to another disk; they are not members, and
+ *     what the superblocks record for that number does not apply to them
+ * @param notices notices for the operator, for example about stale disks
  */
 public record AssemblyPlan(
     Superblock freshest,
@@ -37,7 +37,7 @@ public record AssemblyPlan(
     ImmutableList<Candidate> superseded,
     ImmutableList<String> notices) {
 
-  /** A disk and what it is to the array; role -1 for none. */
+  /** A disk with its role and state in the array. The role is -1 if the disk has none. */
   public record Placed(Candidate candidate, int role, MemberState state) {
     public boolean isInSync() {
       return state instanceof MemberState.InSync;
@@ -45,8 +45,9 @@ public record AssemblyPlan(
   }
 
   /**
-   * Whether nobody has written data since a superblock said that {@linkplain Superblock#keepsRedo
-   * atomic writes are kept}: a program unaware of them writes all superblocks first.
+   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area
+   * is maintained}. If so, no program that is unaware of the area has written data since, because
+   * such a program updates all superblocks first.
    */
   public boolean keepsRedo() {
     return placed.stream()
@@ -54,8 +55,10 @@ public record AssemblyPlan(
   }
 
   /**
-   * The same for {@linkplain Superblock#keepsChecksums checksums}. Here all members have to say so:
-   * one may be an older state of itself, and making checksums anew in vain does no harm.
+   * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
+   * checksums are maintained}. Unlike for {@link #keepsRedo}, all in-sync members have to record
+   * this, because one may be an older state of itself, and recomputing checksums unnecessarily does
+   * no harm.
    */
   public boolean keepsChecksums() {
     return placed.stream()
@@ -64,10 +67,12 @@ public record AssemblyPlan(
   }
 
   /**
-   * @param candidates at least one
-   * @param options whether the array is to start although members are missing
-   * @param alone no other node has the array in use, so none writes to members that are missing
-   *     here
+   * Determines the role and state of each disk.
+   *
+   * @param candidates the disks, of which there must be at least one
+   * @param options whether the array may start although members are missing
+   * @param alone whether no other node is using the array, so that no node writes to the members
+   *     that are missing here
    */
   public static AssemblyPlan of(List<Candidate> candidates, ArrayOptions options, boolean alone)
       throws ArrayException {
@@ -109,8 +114,9 @@ public record AssemblyPlan(
   }
 
   /**
-   * The same with other states and notices; unchanged if each disk was to be filled from another
-   * one, as nothing can be concluded then.
+   * Returns a copy with other states and notices. Returns this plan unchanged if no disk would
+   * remain in sync, because nothing can be concluded if each disk would have to be rebuilt from
+   * another.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -166,35 +172,39 @@ public record AssemblyPlan(
       return faulty(
           candidate,
           successor.isPresent()
-              ? "it was replaced: its role %d belongs to the disk with number %d by now"
+              ? "it was replaced: its role %d now belongs to the disk with number %d"
                   .formatted(own.role(), successor.getAsInt())
-              : "stale: it has events %d, the array went on without it to %d; re-add it"
+              : "stale: it has events %d, the array continued without it to %d; re-add it"
                   .formatted(own.events(), freshest.events()));
     }
     if (!own.keepsUpWith(freshest)) {
       return faulty(
           candidate,
-          "stale: it has events %d, the array has %d; re-add it"
+          "stale: its event count is %d, but the array's is %d; re-add it"
               .formatted(own.events(), freshest.events()));
     }
     return new Placed(candidate, role, activeState(own));
   }
 
-  /** The number of the disk that has got the role of a member that the array went on without. */
+  /**
+   * Returns the number of the disk that now has the role of a member that was removed from the
+   * array.
+   */
   static OptionalInt successor(Superblock own, Superblock freshest) {
     boolean isOut = own.isActive() && freshest.roleOf(own.devNumber()) >= freshest.raidDisks();
     return isOut ? freshest.holders(own.role()).findFirst() : OptionalInt.empty();
   }
 
   /**
-   * A disk that knows of no role of its own. If it was let go of its number is called faulty; Linux
-   * forgets that, and may have given the number to another disk: then events decide. Linux lets the
-   * events of spares lag, so in an array that one host uses, a disk without a role stays a spare.
+   * Places a disk whose own superblock records no role. If the disk was removed, its number is
+   * marked as faulty. Linux discards that mark and may have given the number to another disk, in
+   * which case the event counts decide. Linux lets the event counts of spares lag, so in an array
+   * that only one host uses, a disk without a role remains a spare.
    */
   private static Placed roleless(Candidate candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     if (Superblocks.isAnnouncement(own)) {
-      return faulty(candidate, "it was to be added, and never was; add it again");
+      return faulty(candidate, "adding this disk was never completed; add it again");
     }
     int role = freshest.roleOf(own.devNumber());
     if (role == Superblock.ROLE_FAULTY) {
@@ -204,7 +214,7 @@ public record AssemblyPlan(
     if (own.events() + 1 < freshest.events() && (hasRole || freshest.has(Feature.CLUSTERED))) {
       return faulty(
           candidate,
-          "stale: it is a spare with events %d, the array went on without it to %d; add it again"
+          "stale: it is a spare with events %d, the array continued without it to %d; add it again"
               .formatted(own.events(), freshest.events()));
     }
     return hasRole
@@ -217,12 +227,18 @@ public record AssemblyPlan(
     return freshest.size() <= sectors;
   }
 
-  /** A spare that was given a role and did not hear of it any more: it holds no data. */
+  /**
+   * Returns the state of a spare that was given a role but whose superblock was not updated. Such a
+   * disk holds no data.
+   */
   public static MemberState activated(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);
   }
 
-  /** Whether a fresher disk has the same number: this one was away when it was given. */
+  /**
+   * Returns whether a fresher disk has the same number, which was reassigned while this disk was
+   * offline.
+   */
   private static boolean isSuperseded(Candidate candidate, List<Candidate> all) {
     Superblock own = candidate.superblock();
     return all.stream()
@@ -233,7 +249,7 @@ public record AssemblyPlan(
                 && !other.deviceUuid().equals(own.deviceUuid()));
   }
 
-  /** What a member that has a role says of its own data. */
+  /** Returns the state of a member that has a role, according to its own superblock. */
   public static MemberState activeState(Superblock own) {
     boolean unfinished =
         own.has(Feature.RECOVERY_OFFSET)
@@ -251,7 +267,7 @@ public record AssemblyPlan(
     return new Placed(candidate, -1, new MemberState.Faulty(cause));
   }
 
-  /** A replacement whose original is not there is a member like any other. */
+  /** Turns each replacement whose original is not present into an ordinary member. */
   private static void settleReplacements(List<Placed> placed) {
     placed.replaceAll(place -> {
       if (!(place.state() instanceof MemberState.Recovering r) || !r.replacement()) {

@@ -13,13 +13,16 @@ import java.util.List;
 import java.util.Set;
 import java.util.stream.IntStream;
 
-/** Parts of an array that went on without each other, detected from their superblocks alone. */
+/**
+ * Detects split brain from the superblocks alone: groups of members that each continued without the
+ * other.
+ */
 public final class Halves {
   private Halves() {}
 
   /**
-   * Refuses two groups of members that each went on without the other: both may hold acknowledged
-   * writes, and no counter shows which are wanted.
+   * Refuses two groups of members that each continued without the other. Both may hold acknowledged
+   * writes, and no counter shows which writes should be kept.
    */
   static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
     String current =
@@ -35,17 +38,20 @@ public final class Halves {
               && (!connected.contains(place.candidate()) || wentOnInstead(own, freshest));
       if (wentOnAlone) {
         throw ArrayException.refused(
-            ("%s (events %d) and %s (events %d) each went on without the other, so both may"
-                    + " hold newer data and cannot be merged; first assemble each side alone with"
-                    + " --readonly --run and copy what you need. Then assemble the side to keep with"
-                    + " --run, run zero-superblock on the other and add it; changes that only the"
-                    + " other side holds are lost")
+            ("%s (events %d) and %s (events %d) each continued without the other, so"
+                    + " both may hold newer data and cannot be merged; first assemble each side"
+                    + " alone with --readonly --run and copy what you need. Then assemble the"
+                    + " side to keep with --run, run zero-superblock on the other and add it;"
+                    + " changes that only the other side holds are lost")
                 .formatted(place.candidate().disk(), own.events(), current, freshest.events()));
       }
       boolean sameEventsOtherRoles =
           place.role() >= 0
               && own.events() == freshest.events()
-              && !sameRoles(own, freshest) // one may still call a member leaving that has stayed
+              && !sameRoles(
+                  own,
+                  freshest) // One superblock may still mark a member as leaving although it has
+                            // stayed.
               && !sameRoles(own.settled(), freshest.settled());
       if (sameEventsOtherRoles) {
         throw ArrayException.refused(
@@ -59,9 +65,9 @@ public final class Halves {
   }
 
   /**
-   * The members in use, and those that one of them may have dropped. A member is only ever dropped
-   * by another one that it knew, so one that knows none went on by itself. A member that is not at
-   * hand gets the benefit of the doubt.
+   * Returns the members in use, and the members that one of them may have removed. A member is only
+   * ever removed by another member that it knew, so a member that knows none of them has continued
+   * on its own. An unavailable member gets the benefit of the doubt.
    */
   private static Set<Candidate> connected(List<AssemblyPlan.Placed> placed) {
     Set<Candidate> connected = new HashSet<>();
@@ -86,24 +92,25 @@ public final class Halves {
   }
 
   /**
-   * Whether the freshest superblock records an unfinished change without this disk, and this disk's
-   * records an array without the freshest disk. This disk's events may still be lower, as a change
-   * may take several attempts.
+   * Returns whether the freshest superblock records an unfinished change without this disk, while
+   * this disk's superblock records an array without the freshest disk. This disk's event count may
+   * still be lower, because a change may take several attempts.
    */
   private static boolean wentOnInstead(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
         && own.roleOf(freshest.devNumber()) >= own.raidDisks();
   }
 
-  /** The numbers of the members that a superblock lists besides its own disk. */
+  /** Returns the numbers of the members that a superblock lists besides its own disk. */
   private static IntStream otherMembers(Superblock own) {
     return IntStream.range(0, own.devRoles().length())
         .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks());
   }
 
   /**
-   * Whether a disk that left an array may have gone on by itself since: the array that its
-   * superblock describes had no other member, or none in the roles that are in sync now.
+   * Returns whether a disk that left an array may have been used on its own since. That is the case
+   * if the array that its superblock describes had no other member, or none in the roles that are
+   * now in sync.
    */
   public static boolean wentOnWithout(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

@@ -15,9 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The opened disks that an assembly may take, and those that it leaves out, whatever is wrong with
- * them, as it is to start without what is missing. This reads the disks; {@link AssemblyPlan}
- * decides what each is in the array.
+ * The opened disks that an assembly may use, and the disks that it excludes, for any reason, when
+ * it is allowed to start without them. This class reads the disks, and {@link AssemblyPlan}
+ * determines the role and state of each.
  */
 final class Lineup {
   private final List<Candidate> candidates = new ArrayList<>();
@@ -30,7 +30,9 @@ final class Lineup {
       try {
         Candidate candidate = Candidate.admit(device, force);
         if (run) {
-          var _ = candidate.badBlocks(); // else refused when it is to be a member
+          // Detect a corrupt bad-block log now. Otherwise the disk would be refused when it becomes
+          // a member.
+          var _ = candidate.badBlocks();
         }
         candidates.add(candidate);
       } catch (IOException e) {
@@ -51,11 +53,11 @@ final class Lineup {
   /**
    * Reads the disks.
    *
-   * @param name of the array: if disks of several are there, those are meant whose superblocks call
-   *     theirs so
-   * @param run leave out what cannot be a member, instead of refusing it
-   * @param force take disks that somebody else may have taken since they were members; if others
-   *     are to be left out these are, too, unless there is nothing else
+   * @param name the name of the array; if disks of several arrays are present, those whose
+   *     superblocks have this name are selected
+   * @param run whether to exclude disks that cannot be members, instead of refusing them
+   * @param force whether to accept disks that may have been reused for something else since they
+   *     were members; with {@code run}, such disks are still excluded unless no other disk remains
    */
   static Lineup read(String name, List<? extends BlockDevice> devices, boolean run, boolean force)
       throws IOException {
@@ -63,7 +65,8 @@ final class Lineup {
     if (all.candidates().isEmpty() && force) {
       all = new Lineup(devices, run, true);
     } else if (all.candidates().isEmpty()) {
-      var _ = new Lineup(devices, false, false); // says what is wrong with the first
+      // This throws an exception that describes the problem with the first disk.
+      var _ = new Lineup(devices, false, false);
     }
     if (all.candidates().isEmpty()) {
       throw ArrayException.failed("none of its disks can be read as a member of it")
@@ -83,7 +86,7 @@ final class Lineup {
     return List.copyOf(leftOut);
   }
 
-  /** Why each disk was left out. */
+  /** Returns the reason why each disk was excluded. */
   List<String> notices() {
     return List.copyOf(notices);
   }
@@ -100,7 +103,10 @@ final class Lineup {
     notices.add("left out: " + (why.startsWith(device.name()) ? why : device.name() + ": " + why));
   }
 
-  /** Only if the name says which those are; else the plan refuses several arrays. */
+  /**
+   * Excludes the disks of other arrays if the name identifies exactly one array. Otherwise the plan
+   * refuses disks of several arrays.
+   */
   private void leaveOutOtherArrays(String name) {
     Set<UUID> meant =
         candidates.stream()
@@ -121,8 +127,8 @@ final class Lineup {
   }
 
   /**
-   * Has disks filled again that are taken by force and hold somebody else's data, if others do not.
-   * To be asked while no node writes.
+   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that
+   * other disks do not. Must be called while no node writes.
    */
   static AssemblyPlan fillTaken(AssemblyPlan plan) throws IOException {
     List<Candidate> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();
@@ -134,7 +140,7 @@ final class Lineup {
             new AssemblyPlan.Placed(
                 place.candidate(), place.role(), new MemberState.Recovering(0, false, false)));
         notices.add(
-            "filled again: %s has a partition with data that no other member has"
+            "rebuilding: %s has a partition with data that no other member has"
                 .formatted(place.candidate().disk()));
       } else {
         placed.add(place);

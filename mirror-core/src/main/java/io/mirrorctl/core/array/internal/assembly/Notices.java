@@ -8,19 +8,22 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import java.util.List;
 
 /**
- * What assembly found worth saying, for as long as it is so: what was wrong with a disk until that
- * is back or let go, and which members were missing until all roles have one again.
+ * The notices from the assembly of an array, each of which is reported for as long as it applies. A
+ * notice about a disk applies until the disk is back in use or removed. A notice about missing
+ * members applies until every role has a member again.
  */
 public final class Notices {
-  /** With what a notice begins that names the missing members. */
+  /** The prefix of the notice that names the missing members. */
   static final String WITHOUT = "started without ";
 
   private final ImmutableList<String> found;
   private final ImmutableSet<String> attached;
 
   /**
-   * @param found sentences; one about a disk begins with its name and a colon
-   * @param members when the array started
+   * Creates the notices.
+   *
+   * @param found the messages; a message about a disk begins with its name and a colon
+   * @param members the members at the time when the array started
    */
   public Notices(List<String> found, MemberSet members) {
     this(found, disks(members));
@@ -36,7 +39,7 @@ public final class Notices {
     this.attached = attached;
   }
 
-  /** Those that still hold. */
+  /** Returns the notices that still apply. */
   public ImmutableList<String> at(MemberSet now) {
     return found.stream()
         .filter(notice -> !isMended(notice, now))

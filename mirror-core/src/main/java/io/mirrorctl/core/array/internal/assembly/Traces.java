@@ -14,17 +14,18 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * Which disks of an array are older states of themselves, restored from a snapshot: detected by the
- * {@link Trace} of each bitmap slot, as events rise only when the array starts and stops.
+ * Detects disks of an array that were rolled back to an older state, such as a snapshot. It
+ * compares the {@link Trace} of each bitmap slot, because event counts increase only when the array
+ * starts and stops.
  *
- * <p>Not recognised is a state from the last moments before a crash, after the last trace: 5 s at
- * most. Its chunks are dirty and are made equal, but newer writes to them may be lost. An array
- * without a bitmap has no traces.
+ * <p>A state from the period between the last trace and a crash, which is at most 5 s, is not
+ * detected. The chunks written in that period are dirty and are resynced, but newer writes to them
+ * may be lost. An array without a bitmap has no traces.
  */
 public final class Traces {
   private final Map<Candidate, List<Trace>> bySlot = new HashMap<>();
 
-  /** Reads those of all slots of these disks. */
+  /** Reads the traces of all slots of these disks. */
   public static Traces read(List<Candidate> candidates) throws IOException {
     Traces traces = new Traces();
     for (Candidate candidate : candidates) {
@@ -41,7 +42,10 @@ public final class Traces {
     bySlot.put(candidate, found);
   }
 
-  /** No array needs one to start: what cannot be read is none. */
+  /**
+   * Reads one trace. An unreadable trace counts as absent, because an array does not need traces to
+   * start.
+   */
   private static Trace read(Candidate candidate, int slot) throws IOException {
     try {
       return candidate.metadata().readTrace(candidate.device(), slot);
@@ -53,7 +57,7 @@ public final class Traces {
     }
   }
 
-  /** The highest of a slot on any disk, so that none comes again. */
+  /** Returns the highest trace of a slot on any disk, so that no trace value is reused. */
   Trace last(int slot) {
     return bySlot.values().stream().map(found -> of(found, slot)).reduce(Trace.NONE, Trace::max);
   }
@@ -63,7 +67,8 @@ public final class Traces {
   }
 
   /**
-   * Has older states filled from the members that are current. To be asked while no node writes.
+   * Schedules a rebuild of rolled-back disks from the current members. Must be called while no node
+   * writes.
    */
   AssemblyPlan judge(AssemblyPlan plan) {
     List<AssemblyPlan.Placed> placed = new ArrayList<>();
@@ -77,9 +82,9 @@ public final class Traces {
       boolean covered = isCovered(place.candidate(), newer.get());
       placed.add(new AssemblyPlan.Placed(place.candidate(), place.role(), filled(place, covered)));
       notices.add(
-          "filled again%s: %s came in an older state than %s, as if put back from a snapshot"
+          "rebuilding%s: %s is in an older state than %s, as if restored from a snapshot"
               .formatted(
-                  covered ? " with what it lacks" : "",
+                  covered ? " only the changed chunks" : "",
                   place.candidate().disk(),
                   newer.get().disk()));
     }
@@ -100,7 +105,8 @@ public final class Traces {
     long events = one.superblock().events();
     long others = other.superblock().events();
     if (!isTraced(one) && isTraced(other)) {
-      return events < others; // a node that starts an array leaves a trace before events rise
+      // A node that starts an array writes a trace before the event count increases.
+      return events < others;
     }
     return events <= others && isOlderInAnySlot(one, other) && !isOlderInAnySlot(other, one);
   }
@@ -124,8 +130,8 @@ public final class Traces {
   }
 
   /**
-   * Whether the bits of a current member cover all that an older state lacks: none of what was
-   * written since has been cleared.
+   * Returns whether the bitmap of a current member covers everything that an older state lacks,
+   * because no bit has been cleared for anything written since.
    */
   private boolean isCovered(Candidate older, Candidate current) {
     List<Trace> own = bySlot.get(older);
@@ -141,9 +147,9 @@ public final class Traces {
   }
 
   /**
-   * The same for a disk that comes back to a running array.
+   * Performs the check of {@link #isCovered} for a disk that returns to a running array.
    *
-   * @param current a member that is in sync, as it is now
+   * @param current an in-sync member in its current state
    */
   public boolean isCoveredNow(Candidate older, Candidate current) throws IOException {
     add(current);

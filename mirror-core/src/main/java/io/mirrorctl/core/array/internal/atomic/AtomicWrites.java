@@ -20,20 +20,20 @@ import java.nio.ByteBuffer;
 import java.util.Optional;
 
 /**
- * Writes of which all is there or nothing, whatever happens: for every reader, on every member, and
- * after a power cut.
+ * The implementation of atomic writes, which take effect completely or not at all: for every
+ * reader, on every member, and after a power failure.
  *
- * <p>Each step is durable before the next one begins: the data is kept in the array's {@link
- * RedoArea}; it is written in place; nothing is kept any more. Only then the range goes: else newer
- * data could be there when the write is done again.
+ * <p>Each step is durable before the next one begins. The data is stored in the array's {@link
+ * RedoArea}, then it is written in place, and then the redo record is cleared. Only then is the
+ * range unlocked, because otherwise a replay of the write could overwrite newer data.
  *
- * <p>What the range holds is read before, to be put back if the write fails. So a block that no
- * member can read has to be written by an ordinary write first.
+ * <p>The previous content of the range is read first, so that it can be restored if the write
+ * fails. A block that no member can read therefore has to be written by an ordinary write first.
  */
 public final class AtomicWrites implements AtomicWriter {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
-  /** Of a write that has begun: it goes on without its client. */
+  /** The lease for a write that has started, which continues even if its client is gone. */
   private static final ClientLease BEGUN = new ClientLease(() -> true);
 
   private final RedoReservation redo;
@@ -79,12 +79,15 @@ public final class AtomicWrites implements AtomicWriter {
       return;
     }
     while (!write(offset, from, area)) {
-      // a member with larger sectors has come in
+      // A member with larger sectors has been added, so the write is retried.
     }
     from.position(from.limit());
   }
 
-  /** False, and nothing is written, if what it touches is not of whole sectors any more. */
+  /**
+   * Attempts the write. Returns false and writes nothing if the range is no longer aligned to whole
+   * sectors.
+   */
   private boolean write(long offset, ByteBuffer from, RedoArea area) throws IOException {
     int length = from.remaining();
     long start = data.alignDown(offset);
@@ -98,7 +101,8 @@ public final class AtomicWrites implements AtomicWriter {
     RedoPlace place = redo.place(area, own);
     try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
       data.checkNotStopping();
-      if (!redo.area().equals(Optional.of(area))) { // it was given back, and may be elsewhere now
+      if (!redo.area()
+          .equals(Optional.of(area))) { // The area was released and may now be elsewhere.
         throw missing();
       }
       if (!data.isAligned(start, span)) {
@@ -110,9 +114,10 @@ public final class AtomicWrites implements AtomicWriter {
   }
 
   /**
-   * The caller has the ranges. Writes that wait for them take no memory.
+   * Performs the write while the caller holds the range locks. Buffers are allocated only here, so
+   * writes that wait for the locks use no memory.
    *
-   * @param skip bytes of the span that stay as they are, in front of the data
+   * @param skip the number of unchanged bytes in the span before the data
    */
   private void writeHeld(RedoPlace place, long start, int span, int skip, ByteBuffer from)
       throws IOException {
@@ -135,14 +140,15 @@ public final class AtomicWrites implements AtomicWriter {
   }
 
   private DeviceException missing() {
-    return new DeviceException(IoFailure.NOT_SUPPORTED, name + " has no place for atomic writes");
+    return new DeviceException(
+        IoFailure.NOT_SUPPORTED, name + " has no redo area for atomic writes");
   }
 
   /**
-   * Writes it, or nothing.
+   * Writes all of the data or none of it.
    *
-   * @param block as {@link RedoPlace#put} takes it
-   * @param old what the range holds
+   * @param block the buffer in the form that {@link RedoPlace#put} expects
+   * @param old the previous content of the range
    */
   private void write(RedoPlace place, long start, ByteBuffer block, ByteBuffer old)
       throws IOException {
@@ -162,7 +168,7 @@ public final class AtomicWrites implements AtomicWriter {
     forget(place);
   }
 
-  /** No in-sync member could write all of it: what is there of it goes again. */
+  /** Rolls back a write that no in-sync member could complete. */
   private void takeBack(long start, ByteBuffer old) throws IOException {
     try {
       uninterruptibly(() -> data.goOnWriting(start, old));
@@ -177,7 +183,10 @@ public final class AtomicWrites implements AtomicWriter {
     }
   }
 
-  /** What cannot be written may be so just because it never was. */
+  /**
+   * Returns whether the range still has its old content. A sector that cannot be written may never
+   * have been changed by the write.
+   */
   private boolean isThere(long start, ByteBuffer old) {
     ByteBuffer now = ByteBuffer.allocate(old.limit());
     try {
@@ -188,7 +197,10 @@ public final class AtomicWrites implements AtomicWriter {
     }
   }
 
-  /** From now on nobody does it again; if that cannot be made sure, nobody may write there. */
+  /**
+   * Clears the redo record so that no node replays the write. If that cannot be ensured, halts the
+   * array so that nothing else is written to the range.
+   */
   private void forget(RedoPlace place) throws IOException {
     try {
       uninterruptibly(place::clear);

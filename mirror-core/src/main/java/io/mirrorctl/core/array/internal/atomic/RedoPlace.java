@@ -14,11 +14,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A place of an array's {@link RedoArea}, which holds one atomic write or none. Its user holds its
- * {@link #range}.
+ * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold
+ * the lock on its {@link #range}.
  */
 final class RedoPlace {
-  /** An empty block; its position stays. */
+  /** A block of zeroes. Its position must not be changed. */
   static final ByteBuffer ZEROES = ByteBuffer.allocate(RedoArea.BLOCK_BYTES).asReadOnlyBuffer();
 
   private final ArrayData data;
@@ -39,10 +39,11 @@ final class RedoPlace {
   }
 
   /**
-   * Keeps a write; durable when this returns.
+   * Stores a write durably.
    *
-   * @param block {@link RedoArea#BLOCK_BYTES}, which are filled here, and the data after them
-   * @param offset where the data belongs
+   * @param block a header of {@link RedoArea#BLOCK_BYTES}, which this method fills in, followed by
+   *     the data
+   * @param offset the array offset of the data
    */
   void put(ByteBuffer block, long offset, long nowMillis) throws IOException {
     ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, block.limit() - RedoArea.BLOCK_BYTES);
@@ -55,7 +56,10 @@ final class RedoPlace {
     return Hashing.sha256().newHasher().putBytes(data.duplicate()).hash();
   }
 
-  /** Where the data belongs that is kept here, if any; empty if there is none. */
+  /**
+   * Returns the destination of the write that is stored in this slot, or an empty range if there is
+   * none.
+   */
   SectorRange target() throws IOException {
     ByteBuffer block = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
     return RedoCodec.entry(block, number, area, array)
@@ -63,20 +67,23 @@ final class RedoPlace {
         .orElse(new SectorRange(0, 0));
   }
 
-  /** What is done with a write that may not be in place. */
+  /** A handler for a stored write that may not have been written in place. */
   @FunctionalInterface
   interface Use {
     void with(long offset, ByteBuffer data) throws IOException;
   }
 
-  /** Looks whether a write is here; one that is not whole is none, as nothing of it is in place. */
+  /**
+   * Passes the stored write, if there is one, to the handler. An incomplete record is ignored,
+   * because none of its data has been written in place.
+   */
   void read(Use use) throws IOException {
     read(use, false);
   }
 
   /**
-   * The same for a caller that puts the write in place: all members get it here first. The one that
-   * was asked may be the only one, and lost when part of the write is in place.
+   * Like {@link #read}, but first copies the record to all members, for a caller that replays the
+   * write. The member that was read may have the only copy, and could be lost during the replay.
    */
   void readForAll(Use use) throws IOException {
     read(use, true);
@@ -103,11 +110,11 @@ final class RedoPlace {
     try {
       data.goOnWriting(area.place(number), block);
     } catch (DeviceException e) {
-      // what cannot be written here may well be put in place
+      // Even if the record cannot be written here, writing the data in place may succeed.
     }
   }
 
-  /** Nothing is here from now on, on no member, whatever one of them held; durably. */
+  /** Clears this slot durably on all members, whatever each of them held. */
   void clear() throws IOException {
     data.goOnWriting(area.place(number), ZEROES.duplicate());
   }

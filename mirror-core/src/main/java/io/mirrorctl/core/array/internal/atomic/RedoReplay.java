@@ -16,10 +16,10 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Finishes the atomic writes that a crash has cut off, when an array starts and nobody else uses
- * it. If a program unaware of them has had the array since, it may have written newer data there,
- * and data of its own in their area. Then nothing is written, and a write that is only partly in
- * place is reported.
+ * The recovery step that completes atomic writes that a crash interrupted. It runs when an array
+ * starts and no other node is using it. If a program that is unaware of atomic writes has used the
+ * array since, that program may have written newer data to the same ranges, and its own data to the
+ * redo area. In that case nothing is replayed, and any partly applied write is reported.
  */
 public final class RedoReplay {
   private final RedoReservation redo;
@@ -28,7 +28,7 @@ public final class RedoReplay {
   private final ClusterPort cluster;
   private final List<String> notices = new ArrayList<>();
 
-  /** Those that cannot be finished as nothing may be written. */
+  /** The interrupted writes that cannot be completed because the array is read-only. */
   private final List<CutOffWrite> cutOff = new ArrayList<>();
 
   public RedoReplay(
@@ -39,20 +39,20 @@ public final class RedoReplay {
     this.cluster = cluster;
   }
 
-  /** What people should know. */
+  /** Returns notices for the operator. */
   public List<String> notices() {
     return notices;
   }
 
-  /** What readers are to see in place of what is there. */
+  /** Returns the writes that readers must see instead of the data on the members. */
   public List<CutOffWrite> cutOff() {
     return cutOff;
   }
 
   /**
-   * Finishes them.
+   * Completes the interrupted writes.
    *
-   * @param kept whether the superblocks say that they count
+   * @param kept whether the superblocks record that the redo area is valid
    */
   public void run(boolean kept) throws IOException {
     if (!cluster.otherSlots().isEmpty()) {
@@ -66,7 +66,10 @@ public final class RedoReplay {
     }
   }
 
-  /** Other nodes have the array in use, and look after what dead ones leave. */
+  /**
+   * Starts using the redo area of an array that other nodes are using. Those nodes complete the
+   * writes of dead nodes.
+   */
   private void join() throws IOException {
     redo.hide(
         redo.find()
@@ -117,7 +120,10 @@ public final class RedoReplay {
     }
   }
 
-  /** What cannot be read may be a write that is there in part. */
+  /**
+   * Handles an unreadable redo record, which may belong to a partly applied write. Fails unless the
+   * assembly is forced.
+   */
   private void giveUp(DeviceException cause) throws IOException {
     if (cause.failure() != IoFailure.MEDIUM) {
       throw cause;
@@ -131,10 +137,14 @@ public final class RedoReplay {
               cause)
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
-    notices.add("an atomic write may have been cut off, and cannot be read: " + cause.getMessage());
+    notices.add(
+        "an atomic write may have been interrupted, and cannot be read: " + cause.getMessage());
   }
 
-  /** Whether it can be used; if not, clients have it, as they do on nodes that join later. */
+  /**
+   * Returns whether the area can be used. If it cannot, the area is exposed to clients, as it is on
+   * nodes that join later.
+   */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
     if (!ready) {
@@ -155,7 +165,10 @@ public final class RedoReplay {
     return enough;
   }
 
-  /** A member that was not asked may hold one. If it stays, nothing in the area may count. */
+  /**
+   * Clears all slots, because a member that was not read may still hold a record. If that fails,
+   * the area must be treated as invalid.
+   */
   private boolean areCleared(RedoArea area) throws IOException {
     try {
       for (int number = 0; number < area.places(); number++) {
@@ -163,15 +176,14 @@ public final class RedoReplay {
       }
       return true;
     } catch (DeviceException e) {
-      notices.add(
-          "there are no atomic writes, because I/O to the redo area failed: " + e.getMessage());
+      notices.add("atomic writes are off, because I/O to the redo area failed: " + e.getMessage());
       return false;
     }
   }
 
   /**
-   * Another program has had the array, and its end was data like the rest. If nothing is there it
-   * is taken again, else clients have it.
+   * Handles an array that another program has used, treating the redo area as ordinary data. If the
+   * area is empty, it is reserved again. Otherwise it is exposed to clients.
    */
   private void takeUp() throws IOException {
     Optional<RedoArea> empty;
@@ -189,7 +201,7 @@ public final class RedoReplay {
         empty = Optional.empty();
       }
     } catch (DeviceException e) {
-      return; // nothing there is needed for a start
+      return; // The array can start without anything in the area.
     }
     if (empty.isPresent() && cluster.ordersRequests()) {
       redo.hide(empty.get());
@@ -216,7 +228,7 @@ public final class RedoReplay {
     }
   }
 
-  /** What is there stays. */
+  /** Leaves the data of the range unchanged, and reports the write if it is only partly applied. */
   private void leave(long offset, ByteBuffer written) throws IOException {
     ByteBuffer now = data.readHeld(offset, written.remaining());
     int same = 0;
@@ -231,14 +243,14 @@ public final class RedoReplay {
 
   private void tell(long offset, ByteBuffer written, String why) {
     notices.add(
-        "an atomic write was cut off, and %s; of the %d bytes at byte %d some may be new and some old"
+        "an atomic write was interrupted, and %s; of the %d bytes at byte %d some may be new and some old"
             .formatted(why, written.remaining(), offset));
   }
 
   /**
-   * An atomic write that is in place in part, in an array that nobody may write to.
+   * An atomic write that is only partly applied, in an array that is read-only.
    *
-   * @param data all of it
+   * @param data the complete data of the write
    */
   public record CutOffWrite(long offset, ByteBuffer data) implements ReadOverlay {
 
@@ -248,9 +260,10 @@ public final class RedoReplay {
     }
 
     /**
-     * Puts it over what was read.
+     * Overlays this write on data that was read.
      *
-     * @param read from this place in the array, from its position to its limit
+     * @param read the data that was read at this array offset, from the buffer's position to its
+     *     limit
      */
     @Override
     public void showIn(long at, ByteBuffer read) {

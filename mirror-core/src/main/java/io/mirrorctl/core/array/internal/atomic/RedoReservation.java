@@ -21,16 +21,17 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * Whether an array has a {@link RedoArea}, which is the end of it and hidden from clients.
+ * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden
+ * from clients.
  *
- * <p>Its content is valid as long as the superblocks say that their writer keeps the area. Every
- * program writes them before it writes data, so no program unaware of the area has written anything
- * then.
+ * <p>The content of the area is valid as long as the superblocks record that their writer maintains
+ * the area. Every program updates the superblocks before it writes data, so in that case no program
+ * that is unaware of the area has written anything.
  */
 public final class RedoReservation {
   private static final System.Logger LOG = System.getLogger(RedoReservation.class.getName());
 
-  /** Of one write: 256 blocks of 4096 bytes. */
+  /** The maximum size of one atomic write: 256 blocks of 4096 bytes. */
   static final int MOST_BYTES = 1 << 20;
 
   private final ArrayAccess access;
@@ -44,7 +45,7 @@ public final class RedoReservation {
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
 
-  /** Whether what is written there counts. */
+  /** Whether records that are written to the area are valid. */
   private volatile boolean usable;
 
   public RedoReservation(
@@ -68,7 +69,7 @@ public final class RedoReservation {
     this.uuid = uuid;
   }
 
-  /** Where atomic writes are kept; empty if there are none. */
+  /** Returns the redo area, or empty if atomic writes are not possible. */
   Optional<RedoArea> area() {
     return usable ? area : Optional.empty();
   }
@@ -78,12 +79,15 @@ public final class RedoReservation {
     return area.isPresent();
   }
 
-  /** What clients do not see of the array, whether or not atomic writes are possible. */
+  /** Returns the area that is hidden from clients, whether or not atomic writes are possible. */
   Optional<RedoArea> hidden() {
     return area;
   }
 
-  /** Refuses what would move the end of the array. */
+  /**
+   * Throws an exception if the array has a redo area. Called before operations that would move the
+   * end of the array.
+   */
   public void checkNone() throws ArrayException {
     if (area.isPresent()) {
       throw ArrayException.failed(
@@ -97,7 +101,7 @@ public final class RedoReservation {
     return new RedoPlace(data, where, number, uuid);
   }
 
-  /** The area that the array's data says it has. */
+  /** Returns the area that the label at the end of the array describes. */
   Optional<RedoArea> find() throws IOException {
     long at = RedoArea.labelAt(data.wholeBytes());
     return at <= 0
@@ -105,27 +109,29 @@ public final class RedoReservation {
         : RedoCodec.area(data.readHeld(at, RedoArea.BLOCK_BYTES), uuid, data.wholeBytes());
   }
 
-  /** It is no data of anybody, and clients do not see it from now on. */
+  /** Hides the area, which contains no client data, from clients. */
   void hide(RedoArea found) {
     area = Optional.of(found);
     data.endAt(found.start());
   }
 
-  /** Clients have all of the array again. */
+  /** Exposes the whole array to clients again. */
   void show() {
     area = Optional.empty();
     data.endWithMembers();
   }
 
-  /** One for each node that can have the array in use. */
+  /** Returns the number of redo slots needed: one for each node that can use the array. */
   int placesNeeded() {
     return kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : 1;
   }
 
   /**
-   * Whether what lies there counts from now on, in the superblocks too when this returns.
+   * Sets whether the content of the area is valid, and records that in the superblocks before
+   * returning.
    *
-   * @throws IOException among others if it is to count, and other nodes have the array in use
+   * @throws IOException if the area is to become valid while other nodes are using the array, among
+   *     other causes
    */
   void keep(boolean value) throws IOException {
     usable = false;
@@ -141,19 +147,23 @@ public final class RedoReservation {
     }
   }
 
-  /** What lies there counts already. */
+  /** Starts using an area whose content is already valid. */
   void use() {
     usable = cluster.ordersRequests();
   }
 
-  /** What lies there counts, and is for the next start: nobody writes there until then. */
+  /**
+   * Stops using the area. Its content remains valid for the next start, and nothing is written to
+   * it until then.
+   */
   void leave() {
     usable = false;
   }
 
   /**
-   * To be called when no client writes any more. An area of zeroes is seen to be nobody's data,
-   * also after another program has had the array.
+   * Fills the area with zeroes if this is the last node that uses the array. Must be called after
+   * clients have stopped writing. A zeroed area is recognizably free of client data, even after
+   * another program has used the array.
    */
   public void tidy() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;
@@ -213,8 +223,8 @@ public final class RedoReservation {
         cluster.redo(ClusterPort.RedoUse.NONE);
       }
     }
-    keep(true); // even if that fails, nodes unaware of the area cannot join
-    if (data.wholeBytes() != bytes) { // from here on it cannot change
+    keep(true); // Even if this fails, nodes that are unaware of the area cannot join.
+    if (data.wholeBytes() != bytes) { // From this point on, the size cannot change.
       erase();
       throw ArrayException.failed("the size of the array has changed meanwhile; try again");
     }
@@ -254,12 +264,12 @@ public final class RedoReservation {
     return new SectorRange(offset / SectorRange.SECTOR_BYTES, Long.MAX_VALUE);
   }
 
-  /** Whether nothing is there but the label. */
+  /** Returns whether the area contains nothing but its label. */
   boolean isEmpty(RedoArea where) throws IOException {
     return firstData(where.start(), where.label()).isEmpty();
   }
 
-  /** The block of the first byte that is not zero. */
+  /** Returns the offset of the first block that contains a nonzero byte. */
   private OptionalLong firstData(long from, long to) throws IOException {
     for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
       if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoPlace.ZEROES)) {
@@ -300,7 +310,7 @@ public final class RedoReservation {
     try (var _ = ranges.acquire(behind(gone.start()))) {
       usable = false;
       fillWithZeroes(gone);
-      label(gone, false); // last: until then there is an area
+      label(gone, false); // The label is erased last, because the area exists until then.
       show();
     }
   }

@@ -15,8 +15,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Finishes the atomic writes of dead nodes in an array that others use. Until that is done nobody
- * is let in where they wrote; so it waits for nobody, but fails and is tried again.
+ * Completes the atomic writes of dead nodes in an array that other nodes are still using. The
+ * ranges of those writes remain blocked until they are complete, so this class never waits for
+ * another node. Instead, the operation fails and the caller retries it.
  */
 public final class RedoTakeover {
   private final RangeLock ranges;
@@ -32,7 +33,7 @@ public final class RedoTakeover {
     this.data = data;
   }
 
-  /** See {@link ArrayControl#finishWrite}. */
+  /** Completes the interrupted atomic write of a slot; see {@link ArrayControl#finishWrite}. */
   public void finish(int slot, Set<Integer> gone) throws IOException {
     Optional<RedoArea> area = redo.hidden();
     if (area.isEmpty()) {
@@ -66,7 +67,10 @@ public final class RedoTakeover {
     }
   }
 
-  /** A node that copies there may need the token to continue, and the caller holds it. */
+  /**
+   * Fails if another node is copying the range. Waiting could deadlock, because that node may need
+   * the token to continue, and the caller holds the token.
+   */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {
       if (windows.stream().anyMatch(range::overlaps)) {

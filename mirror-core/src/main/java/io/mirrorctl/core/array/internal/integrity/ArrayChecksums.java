@@ -39,15 +39,17 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
- * Whether an array has checksums, which show which member is right where members differ:
- * docs/protocols/checksums.md.
+ * Manages the checksums of an array and turns them on and off. Checksums identify the correct copy
+ * when the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label after the array's data says that it is to have them. They count as long as the
- * superblocks of all in-sync members say that their writer keeps them. Linux and earlier releases
- * write superblocks before they write data, so checksums are void after them, and are made anew.
+ * <p>A label stored after the array's data records that checksums are enabled. The checksums are
+ * valid as long as the superblocks of all in-sync members state that their writer maintains
+ * checksums. Linux and earlier releases rewrite the superblocks before they write data, so using
+ * the array with either of them invalidates the checksums, which are then recomputed.
  *
- * <p>Threading: any thread. Checksums are turned on and off under the permit to copy and a lock on
- * the whole array. Other nodes {@linkplain #follow follow} while their I/O is held.
+ * <p>Threading: any thread. Checksums are turned on and off while holding the permit to copy and a
+ * lock on the whole array. Other nodes {@linkplain #follow apply the change} while their I/O is
+ * paused.
  */
 public final class ArrayChecksums implements ChecksumControl {
   private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
@@ -175,10 +177,10 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Looks for the label when the array is assembled, before any superblock is written.
+   * Reads the checksum label during assembly, before any superblock is written.
    *
-   * @param count whether the superblocks say that the checksums were kept
-   * @return the label, for {@link #begin}
+   * @param count whether the superblocks state that the checksums were maintained
+   * @return the label, to be passed to {@link #begin}
    */
   public Optional<Label> find(boolean count) throws IOException {
     boolean mayBeWritten = access.isReadOnly() && kind == BitmapKind.CLUSTERED;
@@ -186,8 +188,8 @@ public final class ArrayChecksums implements ChecksumControl {
         kind == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
     if (count && label.isEmpty() && !cluster.otherSlots().isEmpty()) {
       throw ArrayException.failed(
-          "other nodes keep checksums of the array, and no disk has a readable label of them; stop"
-              + " it on all nodes, and assemble it again");
+          "other nodes maintain checksums for the array, but no disk has a readable"
+              + " checksum label; stop it on all nodes, and assemble it again");
     }
     Optional<Label> counting = label.filter(_ -> count);
     cluster.keepsChecksums(counting.isPresent());
@@ -196,12 +198,13 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Takes the checksums into use, before any data is written.
+   * Activates the checksums. Must be called before any data is written.
    *
-   * @return what people should know
+   * @return notices for the operator
    */
   public List<String> begin(Optional<Label> label, boolean count) throws IOException {
-    // Linux clears the bit behind count, and the label is lost if mdadm resizes the array.
+    // Linux clears the superblock flag from which count is derived, and the label is lost if mdadm
+    // resizes the array.
     boolean expected = count || superblocks.areChecksumsPending();
     superblocks.checksumsPending(false);
     boolean isAlone = cluster.otherSlots().isEmpty();
@@ -224,7 +227,7 @@ public final class ArrayChecksums implements ChecksumControl {
           .formatted(access.name(), howToTurnOn());
     }
     return wereMaintained
-        ? "checksums are off, as no disk has a readable label of them; " + howToTurnOn()
+        ? "checksums are off, because no disk has a readable checksum label; " + howToTurnOn()
         : "checksums are off, because another program resized or changed the array, or a resize was interrupted; "
             + howToTurnOn();
   }
@@ -247,27 +250,31 @@ public final class ArrayChecksums implements ChecksumControl {
     kept = Optional.of(on);
   }
 
-  /** A disk that was away or a spare when they were turned off does not bring them back. */
+  /**
+   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
+   * stay off unless all in-sync members have the label, so that a disk that was offline or a spare
+   * when they were turned off does not turn them on again.
+   */
   private String renew(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
     if (ChecksumStorage.labels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
       keep(label.area()).storage().writeLabel(Optional.empty());
-      return "checksums are off, as only some disks had them; " + howToTurnOn();
+      return "checksums are off, because only some disks had them; " + howToTurnOn();
     }
     try {
       checkRoom(label.area());
       cluster.keepsChecksums(true);
       enable(label.area(), verifyOf(label));
-      return "checksums are made anew, as " + why;
+      return "checksums are being recomputed, because " + why;
     } catch (ArrayException e) {
-      return "checksums are off, as %s and they cannot be made anew: %s; %s"
+      return "checksums are off, because %s and they cannot be recomputed: %s; %s"
           .formatted(why, e.getMessage(), howToTurnOn());
     }
   }
 
   private String howToTurnOn() {
-    return "mirrorctl grow %s --checksums on starts them again".formatted(access.name());
+    return "mirrorctl grow %s --checksums on enables them again".formatted(access.name());
   }
 
   /** Implements {@link Checksums#turnOn}. */
@@ -311,7 +318,7 @@ public final class ArrayChecksums implements ChecksumControl {
     }
 
     if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
-      throw ArrayException.failed("checksums need an array of 4K to 1000T");
+      throw ArrayException.failed("checksums need an array size between 4K and 1000T");
     }
     if (kept.isEmpty()) {
       checkRoom(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
@@ -341,7 +348,10 @@ public final class ArrayChecksums implements ChecksumControl {
     }
   }
 
-  /** All pages are marked durably before the superblocks say that the others count. */
+  /**
+   * Turns checksums on. All pages are marked durably before the superblocks declare that unmarked
+   * pages are valid.
+   */
   private void start(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
   }
@@ -366,7 +376,10 @@ public final class ArrayChecksums implements ChecksumControl {
     alone(this::end);
   }
 
-  /** Writes are marked until no superblock says that checksums count. */
+  /**
+   * Turns checksums off. Writes continue to mark their pages until no superblock declares the
+   * checksums valid.
+   */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
         kept.map(KeptChecksums::area).or(() -> findLabel().map(Label::area));
@@ -392,7 +405,9 @@ public final class ArrayChecksums implements ChecksumControl {
     }
   }
 
-  /** Runs it while nothing is copied, and no disk comes or goes by an operator's word. */
+  /**
+   * Runs a change while no data is being copied and no operator command can add or remove a disk.
+   */
   private void alone(IoTask change) throws IOException {
     commands.run(() ->
         syncGate.whileNobodyCopies(() -> {
@@ -413,11 +428,13 @@ public final class ArrayChecksums implements ChecksumControl {
     ChecksumArea before = on.area();
     ChecksumArea next = before.resized(sectors * SectorRange.SECTOR_BYTES);
     long needed = next.end() / SectorRange.SECTOR_BYTES;
-    // A refusal must come before the copying, which may overwrite the old pages.
+    // Any rejection must occur before the pages are copied, because the copy may overwrite the old
+    // pages.
     cluster.changeChecksums(needed, () -> {});
     if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
       throw ArrayException.failed(
-          "another node has changed the size or the checksums meanwhile; try again");
+          "another node has meanwhile changed the size or the checksums of the array;"
+              + " try again");
     }
     var move =
         new ChecksumMove(
@@ -438,9 +455,9 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Shrinks the array. The new area lies in what is client data until the size has changed, so all
-   * checksums are computed again. A crash in between leaves them off, which the next assembly
-   * reports.
+   * Shrinks the array. The new checksum area occupies space that holds client data until the size
+   * has changed, so all checksums are recomputed. A crash during the operation leaves checksums
+   * off, which the next assembly reports.
    */
   public void whileShrinking(IoTask resize) throws IOException {
 
@@ -457,7 +474,10 @@ public final class ArrayChecksums implements ChecksumControl {
     }
   }
 
-  /** Sectors of the largest array that fits into so many, with its checksums if it has some. */
+  /**
+   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, together
+   * with its checksums if they are enabled.
+   */
   public long largestArray(long roomSectors) {
     return kept.map(KeptChecksums::area)
         .map(area ->
@@ -467,17 +487,20 @@ public final class ArrayChecksums implements ChecksumControl {
         .orElse(roomSectors);
   }
 
-  /** Sectors that a member needs for the array and its checksums. */
+  /** Returns the number of sectors that a member needs for the array and its checksums. */
   public long neededSectors() {
     return kept.map(on -> on.area().end() / SectorRange.SECTOR_BYTES)
         .orElse(members.current().sizeSectors());
   }
 
-  /** Refuses a change of the bitmap, on whose slots the area depends. */
+  /**
+   * Rejects a change of the bitmap while checksums are enabled, because the layout of the checksum
+   * area depends on the bitmap's slots.
+   */
   public void checkNone() throws ArrayException {
     if (kept.isPresent()) {
       throw ArrayException.failed(
-          "the checksums depend on this bitmap; mirrorctl grow %s --checksums off comes first"
+          "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
               .formatted(access.name()));
     }
   }
@@ -517,9 +540,10 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Adopts the state in superblocks that another node has written. I/O is held.
+   * Applies the checksum state from superblocks that another node has written. I/O is paused during
+   * the call.
    *
-   * @param enabled whether they say that checksums are maintained
+   * @param enabled whether the superblocks state that checksums are maintained
    */
   public void follow(boolean enabled, MemberSet next) throws IOException {
     if (!enabled) {
@@ -558,7 +582,7 @@ public final class ArrayChecksums implements ChecksumControl {
     ranges.inUse().forEach(on.table()::invalidate);
   }
 
-  /** Takes over the marks of a slot whose node can write no more. */
+  /** Takes over the marks of a slot whose node can no longer write. */
   public void adopt(int slot) throws IOException {
     KeptChecksums on = kept.orElse(null);
     if (on != null) {
@@ -569,8 +593,8 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * The node may have died in a {@link ChecksumMove} that overwrote pages and the marks of unused
-   * slots.
+   * Adopts any marks in unused slots and rescans the coverage. The dead node may have been running
+   * a {@link ChecksumMove} that overwrote pages and the marks of unused slots.
    */
   private void recoverFromMove(KeptChecksums on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -583,7 +607,10 @@ public final class ArrayChecksums implements ChecksumControl {
     on.coverage().rescan();
   }
 
-  /** As {@link ChecksumKeeper#copyFrom}; the label comes last. */
+  /**
+   * Copies the next checksum pages to the members that are being rebuilt, as {@link
+   * ChecksumKeeper#copyFrom} does, and writes the label last.
+   */
   public int copyFrom(int page) throws IOException {
     KeptChecksums on = kept.orElse(null);
     if (on == null) {
@@ -596,7 +623,10 @@ public final class ArrayChecksums implements ChecksumControl {
     return next;
   }
 
-  /** To be called before the flush after which bits are cleared. */
+  /**
+   * Writes this node's marks to the members. Must be called before the flush that precedes the
+   * clearing of bitmap bits.
+   */
   public void writeMarks() throws IOException {
     KeptChecksums on = kept.orElse(null);
     if (on != null) {
@@ -604,7 +634,10 @@ public final class ArrayChecksums implements ChecksumControl {
     }
   }
 
-  /** The data of a range may have changed without a note. */
+  /**
+   * Discards the checksums of a range whose data may have changed without new checksums being
+   * recorded.
+   */
   public void forget(SectorRange range) {
     kept.ifPresent(on -> on.table().forget(range));
   }

@@ -26,23 +26,30 @@ import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Brings this node's marks and notes to the members, so that a value that counts on disk is that of
- * the data (invariant I13). There is no journal; three rules see to it:
+ * Writes this node's marks (flags for outdated checksum pages) and notes (checksums that are only
+ * in memory) to the members, so that every valid checksum on disk matches the data (invariant I13).
+ * There is no journal. Three rules maintain the invariant:
  *
  * <ul>
- *   <li>a bit of the bitmap goes only when the marks of all pages written under it are durable
- *   <li>a mark goes only when its page is durable on all members, and nothing was noted since
- *   <li>pages change only while every role is in sync, and a member that is filled gets them all
+ *   <li>A bitmap bit is cleared only when the marks of all pages that cover writes to its chunk are
+ *       durable.
+ *   <li>A mark is cleared only when its page is durable on all members and has received no new
+ *       note.
+ *   <li>Pages change only while every role is in sync, and a member that is rebuilt receives all
+ *       pages.
  * </ul>
  *
- * <p>Threading: any thread, outside the gate. On a shared array only the node with the permit to
- * copy may {@link #store}.
+ * <p>Threading: any thread, outside the I/O gate. On a shared array, only the node that holds the
+ * permit to copy may call {@link #store}.
  */
 final class ChecksumKeeper {
-  /** Pages that are so close are written together with those between them. */
+  /**
+   * The distance in pages below which pending pages are written in one request, together with the
+   * pages between them.
+   */
   private static final int NEAR = 32;
 
-  /** So many pages are written for one flush. */
+  /** The number of updated pages after which a batch ends and the members are flushed. */
   private static final int MOST_DRAFTS = 2048;
 
   private final ArrayAccess access;
@@ -61,20 +68,32 @@ final class ChecksumKeeper {
   /** Whether pages must not change, because they are being moved. */
   private volatile boolean frozen;
 
-  /** No older marks land after newer ones. */
+  /** Serializes the writing of marks, so that older marks never overwrite newer ones. */
   private final ReentrantLock marking = new ReentrantLock();
 
-  /** In which the members got all marks that have not changed since; guarded by marking. */
+  /**
+   * The epoch in which the members received all marks that have not changed since. Guarded by
+   * {@code marking}.
+   */
   private @Nullable Epoch marksWritten;
 
-  /** Where {@link #store} goes on, so that it comes by all pages. */
+  /**
+   * The page at which the next call of {@link #store} resumes, so that every page is eventually
+   * reached.
+   */
   private volatile int cursor;
 
-  /** While it stays the same, all members keep what they get. */
+  /**
+   * The event count and the number of member losses. While neither changes, every member retains
+   * all writes that it receives.
+   */
   private record Epoch(long events, long losses) {}
 
   /**
-   * @param changingPages keeps those out that judge by pages
+   * Creates a writer for the given table.
+   *
+   * @param changingPages the lock that excludes threads that use the stored pages to decide which
+   *     copy is correct
    */
   ChecksumKeeper(
       ArrayAccess access,
@@ -106,7 +125,10 @@ final class ChecksumKeeper {
     return new Epoch(members.current().events(), writes.losses());
   }
 
-  /** Whether pages may change now: just when bits may be cleared. */
+  /**
+   * Returns whether pages may be written now. This requires the same conditions as clearing bitmap
+   * bits.
+   */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
   }
@@ -121,7 +143,7 @@ final class ChecksumKeeper {
     }
   }
 
-  /** Writes the marks that a member may lack; the next flush makes them durable. */
+  /** Writes the marks that a member may lack. The next flush makes them durable. */
   void writeMarks() throws IOException {
     writeMarks(false);
   }
@@ -144,12 +166,12 @@ final class ChecksumKeeper {
     }
   }
 
-  /** Adds the marks that a slot has on the members to this node's, in memory. */
+  /** Reads the marks of a slot from the members and adds them to this node's marks in memory. */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
-  /** Makes this node's marks durable, and only then takes those of these slots away. */
+  /** Makes this node's marks durable, and only then clears the marks of the given slots. */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
     ChecksumArea area;
@@ -166,10 +188,10 @@ final class ChecksumKeeper {
   }
 
   /**
-   * Writes pending pages and takes their marks away, if pages may change now.
+   * Writes pending pages and clears their marks, if pages may be written now.
    *
-   * @param wanted which of them
-   * @param nanos after so long no further write begins
+   * @param wanted selects the pages to write
+   * @param nanos the time limit, after which no further write is started
    */
   void store(IntPredicate wanted, long nanos) throws IOException {
     long began = env.ticker().read();
@@ -179,7 +201,10 @@ final class ChecksumKeeper {
     }
   }
 
-  /** Whether it has come to the end. */
+  /**
+   * Stores the pending pages from {@code from} to {@code end}, and returns whether it reached the
+   * end.
+   */
   private boolean storeFrom(int from, int end, IntPredicate wanted, long began, long nanos)
       throws IOException {
     int first = next(from, end, wanted);
@@ -247,17 +272,21 @@ final class ChecksumKeeper {
     }
   }
 
-  /** Whether no write has come to a page for some seconds: its bits are clear. */
+  /**
+   * Returns whether the data that a page covers has not been written for several seconds, so that
+   * its bitmap bits are clear.
+   */
   boolean isIdle(int page) {
     SectorRange range = table.area().rangeOf(page);
     return !bitmap.isAnyDirty(range);
   }
 
   /**
-   * Gives the members that are being filled the next pages, or at the end the marks of all slots.
-   * Whatever they held may be older, also if they come back by bitmap.
+   * Copies the next pages to the members that are being rebuilt or, after the last page, the marks
+   * of all slots. The existing checksums of those members may be outdated, even if they were
+   * re-added using the bitmap.
    *
-   * @return the page with which to go on; -1 if they have all
+   * @return the page at which to continue, or -1 if the copy is complete
    */
   int copyFrom(int first) throws IOException {
     if (first < table.area().pages()) {

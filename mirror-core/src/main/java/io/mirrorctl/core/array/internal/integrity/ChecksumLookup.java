@@ -23,12 +23,12 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * Finds the values of blocks. What is {@linkplain #expected expected} is cheap, and can only raise
- * a suspicion. What is {@linkplain #proven proven} is read anew from all members, and may be acted
- * upon.
+ * Looks up the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to obtain,
+ * but a mismatch with them only suggests corruption. {@linkplain #proven Authoritative} checksums
+ * are read again from all members, and may be used to repair data.
  *
- * <p>Threading: any thread, outside the gate. On a shared array the caller has the permit to copy,
- * and the cache was cleared when it got it.
+ * <p>Threading: any thread, outside the I/O gate. On a shared array the caller holds the permit to
+ * copy, and the cache was cleared when the permit was acquired.
  */
 public final class ChecksumLookup {
 
@@ -45,7 +45,9 @@ public final class ChecksumLookup {
   private final PeerWrites peers;
 
   /**
-   * @param readingPages keeps pages from being written
+   * Creates a lookup for the given table.
+   *
+   * @param readingPages the lock that prevents pages from being written
    */
   ChecksumLookup(
       MemberChanges members,
@@ -69,12 +71,18 @@ public final class ChecksumLookup {
     this.peers = new PeerWrites(cluster, bitmap, storage);
   }
 
-  /** The values that need no I/O; empty if a page is not in the cache. Waits for nothing. */
+  /**
+   * Returns the cached checksums of a range, or empty if one of its pages is not in the cache. Does
+   * not block.
+   */
   Optional<BlockValues> cached(SectorRange range) {
     return table.cached(range).map(values -> counting(range, values));
   }
 
-  /** Whether reading the pages of a client's read costs little now. Waits for nothing. */
+  /**
+   * Returns whether the checksum pages for a client's read can currently be read at little cost.
+   * Does not block.
+   */
   boolean isCheap(SectorRange range) {
     return isFollowed(range) || throttle.permits();
   }
@@ -83,15 +91,16 @@ public final class ChecksumLookup {
     return table.cachesAll() || table.followsCached(range);
   }
 
-  /** The values of a range, from the cache if it has them. */
+  /** Returns the checksums of a range, from the cache if possible. */
   public BlockValues expected(SectorRange range) throws IOException {
     return expected(range, false);
   }
 
   /**
-   * The same. It does not wait for pages that are being written, which the cache gets afterwards.
+   * Returns the checksums of a range, like {@link #expected(SectorRange)}. Does not wait for pages
+   * that are being written; the cache receives those pages afterwards.
    *
-   * @param forClient whether members that are slow are left out
+   * @param forClient whether to skip slow members
    */
   BlockValues expected(SectorRange range, boolean forClient) throws IOException {
     Optional<BlockValues> cached = cached(range);
@@ -108,10 +117,11 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Returns the valid values. The caller holds the range, and a window if the array is shared.
+   * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the
+   * array is shared, a resync window.
    *
-   * @param isFinal whether blocks that other nodes have written are excluded. That costs a cluster
-   *     lock, and is required before a copy is called incorrect
+   * @param isFinal whether to exclude blocks that other nodes have written. This requires a cluster
+   *     lock, and must be done before a copy is declared incorrect
    */
   BlockValues proven(SectorRange range, boolean isFinal) throws IOException {
     List<SectorRange> written = isFinal ? peers.in(inside(range)) : List.of();
@@ -161,9 +171,10 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Takes values away where data may have changed without a note: in chunks that are needed, and
-   * everywhere after a failed flush. Asked last, as the copy of a chunk forgets its values before
-   * the chunk is no longer needed.
+   * Removes the checksums of blocks whose data may have changed without new checksums being
+   * recorded: in chunks that need a resync, and everywhere after a failed flush. Must be called
+   * after the checksums are obtained, because copying a chunk discards its checksums before it
+   * clears the chunk's need for a resync.
    */
   BlockValues counting(SectorRange range, BlockValues values) {
     SectorRange inside = inside(range);

@@ -20,13 +20,16 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Adds checksums to client requests: a write records its values, and a read is verified.
+ * Adds checksum handling to client requests: a write records the checksums of its blocks, and a
+ * read is verified.
  *
  * <p>The nodes of a shared array have no common order of writes, so a writer cannot know the final
- * value of a block. It only makes the block stale, and it does so before the write starts, so that
- * other nodes learn of writes in flight. {@link SharedReads} explains how reads are verified.
+ * checksum of a block. The writer only marks the block as stale, and does so before the write
+ * starts, so that other nodes can detect writes in flight. {@link SharedReads} explains how reads
+ * are verified.
  *
- * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
+ * <p>Offsets are in bytes from the start of the array. Buffers are accessed from their position,
+ * which is left unchanged.
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
@@ -42,9 +45,10 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Prepares for a write whose range the caller holds.
+   * Prepares for a write whose range the caller has locked.
    *
-   * @return to be run when all members have the data, before the bitmap counts the write out
+   * @return an action to run when all members have the data, before the bitmap records the end of
+   *     the write
    */
   public Runnable writing(long offset, ByteBuffer data) {
     KeptChecksums kept = checksums.kept().orElse(null);
@@ -57,8 +61,8 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Prepares for a write from a client's buffer, which may change meanwhile. The caller unpins the
-   * bytes when the write has ended.
+   * Prepares for a write from a client's buffer, which may be modified during the write. The caller
+   * unpins the bytes when the write has completed.
    */
   @Override
   public Runnable writing(Legs.Write write) {
@@ -88,8 +92,9 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * The range for a request that reads here while it holds one: whole blocks wherever reads can be
-   * verified, as checksums may come before the request has the range.
+   * Returns the range to lock for a request that reads the given bytes while holding a range lock.
+   * If reads can be verified, the range covers whole blocks, because checksums may be turned on
+   * before the request acquires the lock.
    */
   @Override
   public SectorRange toHold(long offset, int length) {
@@ -98,7 +103,10 @@ public final class ChecksumRequests implements DataVerifier {
         : AlignedRequests.blocks(offset, length);
   }
 
-  /** Whether {@link #verify} would have to wait for a read of this place, whatever it returns. */
+  /**
+   * Returns whether {@link #verify} would block for a read of this range, regardless of the data
+   * that is read.
+   */
   @Override
   public boolean waitsFor(long offset, int length) {
     KeptChecksums kept = checksums.kept().orElse(null);
@@ -112,7 +120,7 @@ public final class ChecksumRequests implements DataVerifier {
             : !kept.table().isCached(range) && readsPages(kept, range));
   }
 
-  /** Whether blocks are to be verified of which the read has only a part. */
+  /** Returns whether the read covers only part of a block that must be verified. */
   private boolean needsMore(long offset, int length) {
     return checksums.verifiesAll() && ((offset | length) & (BLOCK_BYTES - 1)) != 0;
   }
@@ -121,7 +129,7 @@ public final class ChecksumRequests implements DataVerifier {
     return checksums.verifiesAll() || kept.lookup().isCheap(range);
   }
 
-  /** Whether a client may have these data without {@link #verify}. */
+  /** Returns whether this data may be returned to a client without calling {@link #verify}. */
   @Override
   public boolean passes(long offset, ByteBuffer data) {
     KeptChecksums kept = checksums.kept().orElse(null);
@@ -141,10 +149,10 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Replaces what was read by the right data where a checksum proves it wrong.
+   * Replaces the data that was read with the correct data wherever a checksum proves it corrupt.
    *
-   * @param rangeHeld whether the caller holds all blocks that the read touches. A shared array then
-   *     leaves the verification to {@link #verifyHeld}
+   * @param rangeHeld whether the caller has locked all blocks that the read touches. If so, a
+   *     shared array leaves the verification to {@link #verifyHeld}
    */
   @Override
   public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
@@ -232,7 +240,10 @@ public final class ChecksumRequests implements DataVerifier {
     }
   }
 
-  /** A mismatch is only a suspicion: a write may have come in between. */
+  /**
+   * Returns whether the data requires a full verification. A mismatch alone does not prove
+   * corruption, because a write may have intervened.
+   */
   private boolean isSuspect(KeptChecksums kept, long offset, ByteBuffer data) throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
     BlockValues values =
@@ -247,7 +258,9 @@ public final class ChecksumRequests implements DataVerifier {
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {
-      if (checksums.kept().equals(Optional.of(kept))) { // else they were turned off meanwhile
+      if (checksums
+          .kept()
+          .equals(Optional.of(kept))) { // Otherwise checksums were turned off in the meantime.
         kept.verifier().correct(blocks, offset, data);
       }
     }

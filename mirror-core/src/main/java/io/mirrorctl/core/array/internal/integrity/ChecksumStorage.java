@@ -41,13 +41,14 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The {@link ChecksumArea} on the members. It is read from all in-sync members, as any one of them
- * may have lost a write, and written to all that receive writes.
+ * Reads and writes the {@link ChecksumArea} on the members. The area is read from all in-sync
+ * members, because any one of them may have lost a write, and is written to all members that
+ * receive writes.
  *
- * <p>Threading: any thread, outside the gate.
+ * <p>Threading: any thread, outside the I/O gate.
  */
 final class ChecksumStorage {
-  /** So many blocks are read or written at once. */
+  /** The maximum number of blocks in one read or write. */
   static final int MOST_BLOCKS = 256;
 
   private final MemberChanges members;
@@ -62,7 +63,9 @@ final class ChecksumStorage {
   private volatile boolean closed;
 
   /**
-   * @param area returns the current area, which changes only while the gate is held
+   * Creates the storage for an array's checksums.
+   *
+   * @param area supplies the current area, which changes only while the I/O gate is held
    */
   ChecksumStorage(
       UUID uuid,
@@ -92,12 +95,15 @@ final class ChecksumStorage {
     return new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, () -> other);
   }
 
-  /** Drops all later writes, because the area may become data. The caller holds the gate. */
+  /**
+   * Discards all later writes, because the area may be reused for client data. The caller holds the
+   * I/O gate.
+   */
   void close() {
     closed = true;
   }
 
-  /** Returns the label of each in-sync member that has one. It does not pass the gate. */
+  /** Returns the label of each in-sync member that has one. Bypasses the I/O gate. */
   static List<Label> labels(UUID uuid, int slots, MemberSet set) {
 
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
@@ -111,7 +117,7 @@ final class ChecksumStorage {
         .toList();
   }
 
-  /** Writes the label, or zeroes in its place; durably. */
+  /** Durably writes the label, or overwrites it with zeroes if {@code label} is empty. */
   void writeLabel(Optional<Label> label) throws IOException {
     write(
         area(),
@@ -126,9 +132,9 @@ final class ChecksumStorage {
   }
 
   /**
-   * A page as the members have it.
+   * The newest copy of a checksum page on the members.
    *
-   * @param isDamaged whether a member lacks it
+   * @param isDamaged whether some member lacks that copy
    */
   record Found(Page newest, boolean isDamaged) {}
 
@@ -138,9 +144,9 @@ final class ChecksumStorage {
   }
 
   /**
-   * The same.
+   * Reads pages, like {@link #readPages(int, int)}.
    *
-   * @param quickly whether members that are slow may be left out: the pages may be old then
+   * @param quickly whether slow members may be skipped, in which case the pages may be outdated
    */
   List<Found> readPages(int first, int count, boolean quickly) throws IOException {
     return read(
@@ -167,7 +173,10 @@ final class ChecksumStorage {
     return new Found(newest, !areEqual);
   }
 
-  /** Writes at most {@link #MOST_BLOCKS} pages to these of the receiving members; no flush. */
+  /**
+   * Writes at most {@link #MOST_BLOCKS} pages to the receiving members that {@code to} selects.
+   * Does not flush.
+   */
   void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
     write(
         area(),
@@ -178,7 +187,10 @@ final class ChecksumStorage {
         false);
   }
 
-  /** A block of a slot's marks: those of any member, or all if no member has a valid copy. */
+  /**
+   * Reads one block of a slot's marks. Returns the union of the marks on all members, or all marks
+   * set if no member has a valid copy.
+   */
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
         read(
@@ -196,7 +208,7 @@ final class ChecksumStorage {
     return marks.get(0, Math.min(MARKS_PER_BLOCK, area().pages() - index * MARKS_PER_BLOCK));
   }
 
-  /** All marks of a slot, by page. */
+  /** Reads all marks of a slot, indexed by page. */
   BitSet readMarks(int slot) throws IOException {
     var all = new BitSet();
     for (int index = 0; index < area().markBlocks(); index++) {
@@ -207,11 +219,11 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of a slot's marks to these of the receiving members.
+   * Writes blocks of a slot's marks to the receiving members that {@code to} selects.
    *
-   * @param into the area for which the marks are meant; nothing is written once the array has left
-   *     it
-   * @param blocks by their index
+   * @param into the area to which the marks belong; nothing is written if it is no longer the
+   *     current area
+   * @param blocks the blocks of marks, by index
    */
   void writeMarks(
       ChecksumArea into,
@@ -242,8 +254,9 @@ final class ChecksumStorage {
   }
 
   /**
-   * Of these chunks, both ends included, those whose bit a slot of the bitmap has on any member.
-   * All, if a member cannot read the place.
+   * Returns the chunks from {@code first} to {@code last}, inclusive, whose bit is set in the given
+   * bitmap slot on any member. Returns all of those chunks if a member cannot read that part of the
+   * bitmap.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
@@ -278,12 +291,12 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads blocks from all in-sync members. A member that is gone is condemned, but nobody waits
-   * until that is recorded: the caller may have the token.
+   * Reads blocks from all in-sync members. An unreachable member is scheduled to be failed, but
+   * this method does not wait until the failure is recorded, because the caller may hold the token.
    *
-   * @param place bytes from the start of a member's data
-   * @param quickly whether members that are slow just now, or write-mostly, may be left out
-   * @param use gets an empty image for a member that cannot read the place
+   * @param place returns the offset in bytes from the start of a member's data
+   * @param quickly whether members that are currently slow, or write-mostly, may be skipped
+   * @param use receives each member's copy, which is empty if that member cannot read the blocks
    */
   private <T> T read(
       Function<Member, Long> place,
@@ -356,7 +369,7 @@ final class ChecksumStorage {
         encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
       }
       writes.toReceivers(leg -> {
-        // This is checked inside the gate: an area that the array has left may hold client
+        // This is checked inside the I/O gate, because a former checksum area may now hold client
         // data.
         boolean isCurrent = !closed && into.equals(area());
         if (isCurrent && to.test(leg)) {

@@ -14,33 +14,47 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * What is done for checksums in the background: notes are stored in their pages, and stale blocks
- * and unknown pages are <em>filled</em> from the data. When and how fast pages are filled is the
- * resync package's business.
+ * The background maintenance of checksums. It stores notes (checksums that are only in memory) in
+ * their pages, and computes the checksums of stale blocks and unknown pages from the data, which is
+ * called <em>filling</em>. The resync package decides when and how fast pages are filled.
  *
- * <p>On a shared array each node fills the pages that it has marked itself, and stores them before
- * it gives up the permit to copy. So pages are stored in the order in which their data were read. A
- * page that misses a write is still marked by the node that wrote.
+ * <p>On a shared array, each node fills the pages that it has marked, and stores them during the
+ * same <em>turn</em>, that is, before it releases the permit to copy. Pages are therefore stored in
+ * the order in which their data was read. A page that does not reflect a write is still marked by
+ * the node that performed the write.
  *
- * <p>Threading: one thread for turns, another one for {@link #tick}; the rest from any.
+ * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may
+ * be called from any thread.
  */
 public final class ChecksumWork {
   private static final System.Logger LOG = System.getLogger(ChecksumWork.class.getName());
 
-  /** Of the time between two ticks, storing takes this part beside clients. */
+  /**
+   * While clients are active, storing pages may take the interval between two ticks divided by this
+   * number.
+   */
   private static final int SHARE = 20;
 
-  /** A stop waits so long for pages to be stored; the rest is filled later. */
+  /**
+   * The time limit for storing pages when the array stops. The checksums of the remaining pages are
+   * recomputed later.
+   */
   private static final long STOP_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  /** A page that clients keep writing is filled after one to two periods of this many ticks. */
+  /**
+   * The number of ticks in an aging period. The checksums of a page that clients keep writing are
+   * computed after one to two periods.
+   */
   private static final int AGING_TICKS = 12;
 
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
   private final ArrayChecksums checksums;
 
-  /** Pages that got values from the data in this turn, and are not stored; guarded by itself. */
+  /**
+   * The pages that received computed checksums in the current turn and have not been stored yet.
+   * Guarded by its own monitor.
+   */
   private final Set<Integer> learnt = new HashSet<>();
 
   private int ticks;
@@ -52,7 +66,7 @@ public final class ChecksumWork {
     this.checksums = checksums;
   }
 
-  /** Called whenever there may be pages to fill. */
+  /** Registers a callback that runs whenever there may be checksums to compute. */
   public void onWork(Runnable wake) {
     waker = wake;
   }
@@ -62,8 +76,8 @@ public final class ChecksumWork {
   }
 
   /**
-   * Returns the first sectors at or after {@code from} that should be filled now. Places that this
-   * node is writing are postponed, because the next write would undo the work.
+   * Returns the first range at or after {@code from} whose checksums should be computed now. Ranges
+   * that this node is writing are postponed, because the next write would invalidate the result.
    *
    * @param sectors the approximate maximum length
    */
@@ -79,7 +93,10 @@ public final class ChecksumWork {
         || (!cluster.isShared() && kept.table().isUnknown(page));
   }
 
-  /** Returns the first stale blocks at or after {@code from} whose page has other, valid values. */
+  /**
+   * Returns the first stale blocks at or after {@code from} whose page also contains valid
+   * checksums.
+   */
   public Optional<SectorRange> stale(long from) {
     return checksums
         .kept()
@@ -113,7 +130,7 @@ public final class ChecksumWork {
     return checksums.kept().filter(kept -> kept.coverage().isComplete()).isPresent();
   }
 
-  /** Where the page begins that has the value of this sector. */
+  /** Returns the first sector covered by the page that contains the checksum of {@code sector}. */
   public long startOfPage(long sector) {
     return checksums
         .kept()
@@ -123,15 +140,19 @@ public final class ChecksumWork {
         .orElse(sector);
   }
 
-  /** This node has got the permit to copy or compare: others may have changed pages. */
+  /**
+   * Starts a turn after this node has acquired the permit to copy or compare. Clears the cache,
+   * because other nodes may have changed pages.
+   */
   public void beginTurn() {
     checksums.kept().ifPresent(kept -> kept.table().clearCache());
   }
 
   /**
-   * Takes values from the data, whose range the caller holds in its turn.
+   * Records checksums that were computed from the data. The caller has locked the range and has
+   * begun a turn.
    *
-   * @param before what was expected there
+   * @param before the checksums that were expected for the range
    */
   public void learn(KeptChecksums kept, SectorRange range, BlockValues read, BlockValues before) {
     if (kept.keeper().mayStore()) {
@@ -142,7 +163,10 @@ public final class ChecksumWork {
     }
   }
 
-  /** Stores what this turn has learnt, if that is much. To be called between two ranges. */
+  /**
+   * Stores the checksums computed in this turn, if enough pages have accumulated. Must be called
+   * between two ranges.
+   */
   public void checkpoint() throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
     boolean isMuch;
@@ -154,7 +178,10 @@ public final class ChecksumWork {
     }
   }
 
-  /** To be called before the permit is given back. */
+  /**
+   * Ends a turn and stores the checksums computed in it. Must be called before the permit to copy
+   * is released.
+   */
   public void endTurn() throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
     try {
@@ -178,10 +205,11 @@ public final class ChecksumWork {
   }
 
   /**
-   * To be called after each sweep of the bitmap. Pages whose bits are set would not count after a
-   * crash, so they are stored only to make room.
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. Pages
+   * whose bitmap bits are set would be invalid after a crash, so they are stored only to free
+   * memory.
    *
-   * @param besideClients whether clients have made requests since the last time
+   * @param besideClients whether clients have issued requests since the previous call
    */
   public void tick(boolean besideClients) throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
@@ -207,7 +235,10 @@ public final class ChecksumWork {
     wake();
   }
 
-  /** To be called when no client and no turn is left. If it fails, pages stay marked. */
+  /**
+   * Writes pending checksum state when the array stops. Must be called after all client requests
+   * and turns have ended. If the write fails, the pages stay marked.
+   */
   public void stop() {
     KeptChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
@@ -219,7 +250,10 @@ public final class ChecksumWork {
       }
       kept.keeper().writeMarks();
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "some checksums are made anew at the next start: {0}", e.getMessage());
+      LOG.log(
+          Level.WARNING,
+          "cannot store all checksums; the missing ones will be recomputed at the next start: {0}",
+          e.getMessage());
     }
   }
 }

@@ -4,7 +4,8 @@ import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.format.ChecksumArea;
 
 /**
- * The parts that keep and use the checksums of an array, from when they are on until they are off.
+ * The components that maintain and use the checksums of an array. They exist only while checksums
+ * are enabled.
  */
 public record KeptChecksums(
     ChecksumTable table,

@@ -19,7 +19,11 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /** Creates the {@link KeptChecksums} of an array each time its checksums are turned on. */
 public final class KeptChecksumsFactory {
-  /** For notes, and as much for cached pages, which then cover 67 GB; less in a small heap. */
+  /**
+   * The memory budget for checksums that are not stored yet, and a separate budget of the same size
+   * for cached pages. At its maximum the cache covers 67 GB of data; the budget is lower if the
+   * heap is small.
+   */
   private static final long BUDGET_BYTES =
       Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
 
@@ -60,9 +64,10 @@ public final class KeptChecksumsFactory {
     this.images = images;
   }
 
-  /** With no page marked. */
+  /** Creates the components for a checksum area, with no page marked. */
   KeptChecksums create(ChecksumArea area, WrongData wrongData) {
-    // A shared array uses most of the cache for hints, and the rest while it holds the permit.
+    // A shared array uses most of the cache for read hints. It uses the rest while this node holds
+    // the permit to copy.
     long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
     Ticker ticker = env.ticker();
     var hints = new ReadHints(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);

@@ -24,8 +24,9 @@ import java.util.TreeMap;
 import java.util.concurrent.Executor;
 
 /**
- * What each in-sync member holds in a range, until it is closed. Its user holds the range, and a
- * window in which no other node copies or writes.
+ * In-memory copies (images) of one range, read from each in-sync member. The images are valid until
+ * this object is closed. The caller holds the range lock and a resync window, in which no other
+ * node copies or writes.
  *
  * <p>Threading: one thread.
  */
@@ -43,10 +44,10 @@ public final class MemberImages implements AutoCloseable {
   /** Reads the images of ranges from the members of one array. */
   public record Reader(MemberChanges members, IoGate gate, ReadRepair repair, Executor io) {
     /**
-     * Reads all members that hold the range. What one cannot read is mended from another, so its
-     * image is whole all the same.
+     * Reads the range from all members that hold it. Sectors that a member cannot read are repaired
+     * from another member, so every image is complete.
      *
-     * @param skipsHole whether there are to be no images if it is a hole on all of them
+     * @param skipsHole whether to return no images if the range is a hole on all members
      */
     public MemberImages read(SectorRange range, boolean skipsHole) throws IOException {
       var copies = new MemberImages(range);
@@ -77,7 +78,7 @@ public final class MemberImages implements AutoCloseable {
         copies.isHole =
             skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
         if (copies.isHole) {
-          return List.of(); // equal, and nothing in them that could be unreadable
+          return List.of(); // Holes are identical and contain no unreadable sectors.
         }
         for (Leg leg : legs) {
           copies.images.put(leg, copies.buffers.acquire(length));
@@ -96,7 +97,7 @@ public final class MemberImages implements AutoCloseable {
     return range;
   }
 
-  /** By member; what is changed in an image stays so. */
+  /** Returns the image of each member. The buffers are not copied, so changes to them persist. */
   public Map<Leg, ByteBuffer> images() {
     return Collections.unmodifiableMap(images);
   }
@@ -105,7 +106,7 @@ public final class MemberImages implements AutoCloseable {
     return areEqual(List.copyOf(images.values()));
   }
 
-  /** The same for a block of the array that lies in the range. */
+  /** Returns whether all images have the same data for a block, which must lie within the range. */
   boolean areEqualAt(long block) {
     return areEqual(images.keySet().stream().map(leg -> blocks(leg, block, 1)).toList());
   }
@@ -114,7 +115,10 @@ public final class MemberImages implements AutoCloseable {
     return all.stream().skip(1).allMatch(image -> image.equals(all.getFirst()));
   }
 
-  /** The part of a member's image with so many blocks of the array. */
+  /**
+   * Returns the part of a member's image that holds {@code count} blocks, starting at array block
+   * {@code first}.
+   */
   ByteBuffer blocks(Leg leg, long first, int count) {
     return images
         .get(leg)
@@ -154,7 +158,7 @@ public final class MemberImages implements AutoCloseable {
     return isHole;
   }
 
-  /** The values of the whole blocks that are the same on all members. */
+  /** Returns the checksums of the whole blocks that are identical on all members. */
   public BlockValues common() {
     if (images.isEmpty()) {
       return isHole ? BlockValues.ofZeroes(range) : BlockValues.none(range);
@@ -170,7 +174,7 @@ public final class MemberImages implements AutoCloseable {
     return values;
   }
 
-  /** By block, the members whose data do not have these values. */
+  /** Returns, for each block, the members whose data does not match the given checksums. */
   public SortedMap<Long, List<Leg>> contradicting(BlockValues values) {
     SortedMap<Long, List<Leg>> wrong = new TreeMap<>();
     if (values.isEmpty()) {

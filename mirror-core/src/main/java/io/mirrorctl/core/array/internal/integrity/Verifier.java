@@ -86,14 +86,14 @@ public final class Verifier implements ReplacementCheck {
   }
 
   /**
-   * What checksums say about copies.
+   * The result of comparing the members' copies with their checksums.
    *
-   * @param values those that count
-   * @param wrong by block, the members that do not match
+   * @param values the valid checksums
+   * @param wrong for each block, the members whose copy does not match
    */
   public record Judgement(BlockValues values, SortedMap<Long, List<Leg>> wrong) {}
 
-  /** Judges by the values that count. */
+  /** Compares the copies with the valid checksums. */
   public Judgement judge(MemberImages copies) throws IOException {
     BlockValues values = lookup.proven(copies.range(), false);
     if (cluster.isShared() && !copies.contradicting(values).isEmpty()) {
@@ -142,7 +142,8 @@ public final class Verifier implements ReplacementCheck {
   }
 
   /**
-   * A valid checksum proves that the block is unchanged, so even a returning member may supply it.
+   * Returns a copy of the block that matches the checksum, if there is one. A valid checksum proves
+   * that the block is unchanged, so even a member that is being rebuilt may supply it.
    */
   private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
       throws IOException {
@@ -159,7 +160,7 @@ public final class Verifier implements ReplacementCheck {
     return readBlock(block, Leg::isRecovering);
   }
 
-  /** Members that cannot read the block are omitted. */
+  /** Reads a block from the selected members, omitting those that cannot read it. */
   private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
     Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
     long offset = block * BLOCK_BYTES;
@@ -253,8 +254,9 @@ public final class Verifier implements ReplacementCheck {
   }
 
   /**
-   * Needs no bit: if it is cut off, the value still shows which member is wrong. A member that does
-   * not keep what it gets is failed.
+   * Overwrites a member's corrupt copy, and returns whether that succeeded. No bitmap bit is
+   * needed: if the write is interrupted, the checksum still identifies the corrupt member. A member
+   * that does not retain the written data is failed.
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
     Optional<Legs.Failure> failure;
@@ -276,11 +278,12 @@ public final class Verifier implements ReplacementCheck {
   }
 
   /**
-   * Puts the right data into a client's buffer, for all blocks that have a value.
+   * Copies the correct data into a client's buffer, for all blocks that have a checksum.
    *
-   * @param blocks whole ones, of at most a read unit, that the buffer has all or a part of
-   * @param offset where the buffer's position is in the array
-   * @throws DeviceException if the members differ, and none matches
+   * @param blocks a range of whole blocks, at most one read unit long, that the buffer covers fully
+   *     or in part
+   * @param offset the array offset that corresponds to the buffer's position
+   * @throws DeviceException if the members differ and none matches the checksum
    */
   void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
     for (SectorRange part : members.current().alike(BadBlockLog.of(blocks))) {
@@ -297,7 +300,10 @@ public final class Verifier implements ReplacementCheck {
     }
   }
 
-  /** The images are mended: they differ only where no member matches. */
+  /**
+   * Copies one block into a client's buffer. The images have already been repaired, so they differ
+   * only where no member matches the checksum.
+   */
   private static void hand(MemberImages copies, long block, long offset, ByteBuffer into)
       throws DeviceException {
     long start = block * BLOCK_BYTES;
@@ -312,8 +318,8 @@ public final class Verifier implements ReplacementCheck {
   }
 
   /**
-   * Counts the blocks that did not match their checksums since the array was assembled, and reports
-   * them: one event a minute for each kind and disk.
+   * Counts and reports the blocks that did not match their checksums since the array was assembled.
+   * At most one event per minute is reported for each combination of event type and disk.
    *
    * <p>Threading: any thread.
    */
@@ -367,7 +373,7 @@ public final class Verifier implements ReplacementCheck {
       }
     }
 
-    /** No disk matches there. */
+    /** Counts and reports blocks for which no member matches the checksum. */
     void unresolved(SectorRange range, boolean disksDiffer) {
       synchronized (this) {
         unresolved += blocks(range);

@@ -16,12 +16,12 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * Carries out requests of any alignment by requests of whole sectors of the members. A sector that
- * is written in part is read, changed and written under the range lock, which is right only because
- * no other node writes these members.
+ * An adapter that executes requests of any alignment as requests for whole sectors of the members.
+ * A partially written sector is read, modified and written under the range lock. This is correct
+ * only because no other node writes to these members.
  */
 public final class AlignedRequests {
-  /** Requests that are not aligned are copied, so much at a time. */
+  /** The size of the pieces in which unaligned requests are copied. */
   private static final long COPIED_BYTES = 4L << 20;
 
   private final ArrayData data;
@@ -95,7 +95,7 @@ public final class AlignedRequests {
     from.position(from.limit());
   }
 
-  /** Reads the sectors that are written in part, so that all are written whole. */
+  /** Reads the partially written sectors first, so that only whole sectors are written. */
   private void writeAround(long offset, ByteBuffer from, Set<WriteOption> durability)
       throws IOException {
     boolean _ =
@@ -109,7 +109,10 @@ public final class AlignedRequests {
             durability);
   }
 
-  /** All sectors that it touches, however large they are when the range is there. */
+  /**
+   * Returns all sectors that a byte range touches, whatever the sector size is by the time the
+   * range has been locked.
+   */
   public static SectorRange blocks(long offset, long length) {
     long start = blockDown(offset);
     return SectorRange.coveringBytes(start, blockUp(offset + length) - start);
@@ -123,7 +126,7 @@ public final class AlignedRequests {
     return blockDown(offset + LargestSector.MOST_BYTES - 1);
   }
 
-  /** See {@link BlockDevice#update}; of all the sectors that it touches. */
+  /** Performs an update on all sectors that the range touches; see {@link BlockDevice#update}. */
   boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
       throws IOException {
     data.checkRequest(offset, length);
@@ -163,15 +166,16 @@ public final class AlignedRequests {
   }
 
   /**
-   * Makes the range read as zeroes, whatever the members can do by now: they must stay equal, and
-   * clients that were offered discards may assume that discarded ranges read as zeroes.
+   * Makes the range read as zeroes, regardless of what the members currently support. The members
+   * must stay identical, and clients that were offered discards may assume that discarded ranges
+   * read as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     data.checkRequest(offset, length);
     zero(offset, length, options, (start, end) -> data.discard(start, end, durability(options)));
   }
 
-  /** Zeroes whole blocks, from the first offset up to the other. */
+  /** An action that zeroes whole blocks, from the start offset to the end offset. */
   private interface Zeroing {
     void run(long start, long end) throws IOException;
   }
@@ -185,7 +189,9 @@ public final class AlignedRequests {
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 
-  /** For an unaligned request, reports that data may be everywhere. */
+  /**
+   * Returns the extents of a range. An unaligned range is reported as containing data throughout.
+   */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     data.checkRequest(offset, length);
     return data.isAligned(offset, length)

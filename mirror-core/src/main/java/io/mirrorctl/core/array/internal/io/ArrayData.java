@@ -26,17 +26,18 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * What happens to a client's request. A write takes its place among overlapping ones, has its bits
- * durable, goes to all receiving members in parallel, and is acknowledged when none of its losses
- * is unrecorded; a read goes to the member that {@link ReaderChoice} names.
+ * The data path for client requests. A write is ordered among overlapping writes, waits until its
+ * bitmap bits are durable, goes to all receiving members in parallel, and is acknowledged once
+ * every member failure that it encountered has been recorded. A read goes to the member that {@link
+ * ReaderChoice} selects.
  *
- * <p>Units: bytes of the array. Reads and writes are of whole sectors of the members: {@link
- * AlignedRequests} makes them so.
+ * <p>Offsets and lengths are in bytes of the array. Reads and writes cover whole sectors of the
+ * members, which {@link AlignedRequests} ensures.
  */
 public final class ArrayData {
   private static final int MAX_EXTENTS = 1024;
 
-  /** Longest range that one change of many bytes holds at a time. */
+  /** The longest range that a large change locks at a time. */
   private static final long PIECE_BYTES = 64L << 20;
 
   private final MemberChanges members;
@@ -56,7 +57,10 @@ public final class ArrayData {
 
   private volatile boolean refusing;
 
-  /** Bytes that clients have of the array, if that is not all; see {@code AtomicWrites}. */
+  /**
+   * The number of bytes of the array that clients can access, if that is less than the whole array;
+   * see {@code AtomicWrites}.
+   */
   private volatile long clientBytes = Long.MAX_VALUE;
 
   public ArrayData(
@@ -88,27 +92,30 @@ public final class ArrayData {
     this.extents = extents;
   }
 
-  /** What clients have of the array. */
+  /** Returns the size of the array as clients see it. */
   long sizeBytes() {
     return Math.min(clientBytes, wholeBytes());
   }
 
-  /** All of the array. */
+  /** Returns the full size of the array. */
   public long wholeBytes() {
     return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
   }
 
-  /** From now on clients have only so much, and no read of theirs sees a write half done. */
+  /**
+   * Limits clients to the given size. From then on, no client read sees a partially completed
+   * write.
+   */
   public void endAt(long bytes) {
     clientBytes = bytes;
   }
 
-  /** Clients have all of the array again. */
+  /** Gives clients access to the whole array again. */
   public void endWithMembers() {
     clientBytes = Long.MAX_VALUE;
   }
 
-  /** Whether reads take their ranges, as writes do. */
+  /** Returns whether reads lock their ranges, as writes do. */
   boolean readsHoldRanges() {
     return clientBytes != Long.MAX_VALUE;
   }
@@ -133,20 +140,23 @@ public final class ArrayData {
     return requests.sum();
   }
 
-  /** From now on writes of every kind fail; returns when those under way have ended. */
+  /**
+   * Makes all further writes of any kind fail, and returns when the writes in flight have
+   * completed.
+   */
   public void refuseWrites() throws IOException {
     refusing = true;
     ranges.acquire(new SectorRange(0, Long.MAX_VALUE)).close();
   }
 
-  /** For a caller that has its range, and so is waited for. */
+  /** Throws if the array is being stopped. The caller holds its range, so the stop waits for it. */
   public void checkNotStopping() throws DeviceException {
     if (refusing) {
       throw new DeviceException(IoFailure.CLOSED, "the array is being stopped");
     }
   }
 
-  /** Refuses what is not inside the array, and counts the request. */
+  /** Refuses a request that is not within the array, and counts the request otherwise. */
   public void checkRequest(long offset, long length) throws IOException {
     checkNotInterrupted();
     gate.checkOpen();
@@ -156,7 +166,7 @@ public final class ArrayData {
     counted();
   }
 
-  /** A request has begun. */
+  /** Counts a request that has started. */
   void counted() {
     requests.increment();
   }
@@ -165,7 +175,10 @@ public final class ArrayData {
     return offset >= 0 && length >= 0 && offset <= sizeBytes() - length;
   }
 
-  /** Rises when a write has left the members of unknown equality, before its range is let go. */
+  /**
+   * Returns a counter that increases when a write has left the members possibly different, before
+   * the write releases its range.
+   */
   long failedWrites() {
     return account.failed().get();
   }
@@ -192,15 +205,15 @@ public final class ArrayData {
   }
 
   public long alignUp(long offset) {
-    int bytes = unit.bytes(); // once, as it may rise
+    int bytes = unit.bytes(); // Read the sector size only once, because it may increase.
     return (offset + bytes - 1) & -bytes;
   }
 
   /**
-   * Reads from the members that {@link ReaderChoice} names, or with the help of others, and
-   * verifies what it has read.
+   * Reads from the members that {@link ReaderChoice} selects, falling back to other members on
+   * errors, and verifies the data.
    *
-   * @param rangeHeld the caller has the {@linkplain DataVerifier#toHold range} already
+   * @param rangeHeld whether the caller already holds the {@linkplain DataVerifier#toHold range}
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
@@ -221,12 +234,17 @@ public final class ArrayData {
     }
   }
 
-  /** See {@link ResyncGuard#mayHaveSeenWrite}. */
+  /**
+   * Returns whether a read must be repeated under the range lock; see {@link
+   * ResyncGuard#mayHaveSeenWrite}.
+   */
   boolean mayHaveSeenWrite(SectorRange range, long failedBefore) {
     return guard.mayHaveSeenWrite(range, () -> failedWrites() != failedBefore);
   }
 
-  /** Reads under a range lock, which is released temporarily if a shared array needs a repair. */
+  /**
+   * Reads under a range lock, which is released temporarily if a clustered array needs a repair.
+   */
   void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
     ByteBuffer all = into.duplicate();
     read(offset, into, true);
@@ -242,7 +260,7 @@ public final class ArrayData {
     return read.flip();
   }
 
-  /** Returns the parts that were read without an error, with their members. */
+  /** Reads the range, and returns the parts that were read without an error, with their members. */
   private List<ReaderChoice.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     List<ReaderChoice.Part> sources = new ArrayList<>(1);
@@ -287,7 +305,8 @@ public final class ArrayData {
         into.position(into.position() + (int) part.length());
       } else if (owed) {
         members.awaitSettled();
-        into.position(start); // the change that settled it may have undone what was read
+        // The change of members that was just recorded may have undone the data that was read.
+        into.position(start);
         continue;
       } else {
         sources.add(part);
@@ -298,8 +317,8 @@ public final class ArrayData {
   }
 
   /**
-   * Whether a write began, or failed, while this was read from a member that a resync would not
-   * copy from.
+   * Returns whether a write started or failed while the part was being read from a member that a
+   * resync would not copy from.
    */
   boolean isRaced(MemberSet set, ReaderChoice.Part part, long failedBefore) throws IOException {
     if (readers.isSettled(set, part.offset(), part.length()) && failedWrites() == failedBefore) {
@@ -315,8 +334,9 @@ public final class ArrayData {
   }
 
   /**
-   * What was written over a lost sector is to be there after a power cut. While members may differ,
-   * the logs on disk stay as they are: readers and the resync go by them.
+   * Records that bad sectors have been overwritten, so that the new data survives a power failure.
+   * While the members may differ, the bad-block logs on disk are left unchanged, because readers
+   * and the resync rely on them.
    */
   private void recordMended() throws IOException {
     if (members.current().isAnyMended() && bitmap.neededChunks() == 0) {
@@ -324,7 +344,10 @@ public final class ArrayData {
     }
   }
 
-  /** Each part is described by the member that it would be read from. */
+  /**
+   * Returns the extents of a range. Each part is described by the member from which it would be
+   * read.
+   */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     List<BlockDevice.Extent> all = new ArrayList<>();
     List<ReaderChoice.Part> parts;
@@ -334,7 +357,7 @@ public final class ArrayData {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
-      return List.of(new BlockDevice.Extent(length, false, false)); // a read will find out
+      return List.of(new BlockDevice.Extent(length, false, false)); // A read will report the error.
     }
     for (ReaderChoice.Part part : parts) {
       all.addAll(extents.of(part));
@@ -349,7 +372,7 @@ public final class ArrayData {
   /**
    * Writes under the range lock.
    *
-   * @return false, and nothing is written, if it is not of whole sectors any more
+   * @return false, without writing, if the request no longer covers whole sectors
    */
   boolean write(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     try (var _ = ranges.acquire(SectorRange.coveringBytes(offset, from.remaining()))) {
@@ -362,7 +385,7 @@ public final class ArrayData {
     return true;
   }
 
-  /** The same for a caller that has the range already. */
+  /** Writes for a caller that already holds the range. */
   void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
     var write = new Legs.Write(offset, from, durable);
@@ -374,14 +397,18 @@ public final class ArrayData {
   }
 
   /**
-   * Writes durably, anywhere in the array, what belongs to a change that has begun: neither the end
-   * of its client nor a stop of the array keeps it from its own. The caller has the range.
+   * Durably writes data that belongs to a change in progress, anywhere in the array. Neither the
+   * end of the client nor a stop of the array prevents the change from completing. The caller must
+   * hold the range.
    */
   public void goOnWriting(long offset, ByteBuffer from) throws IOException {
     goOnWriting(offset, from, true);
   }
 
-  /** The same, durable only if it is to be. */
+  /**
+   * Writes data that belongs to a change in progress, durably only if requested. The caller must
+   * hold the range.
+   */
   void goOnWriting(long offset, ByteBuffer from, boolean durable) throws IOException {
     SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
     var write = new Legs.Write(offset, from, durable);
@@ -392,12 +419,15 @@ public final class ArrayData {
     }
   }
 
-  /** Writes zeroes from the first offset up to the other, in blocks of any member. */
+  /**
+   * Writes zeroes from the start offset to the end offset, both of which are aligned to the blocks
+   * of every member.
+   */
   void writeZeroes(long start, long end, Set<WriteOption> options) throws IOException {
     zero(start, end, options, Member::writeZeroes);
   }
 
-  /** Discards from the first offset up to the other, which then reads as zeroes. */
+  /** Discards the range from the start offset to the end offset, which then reads as zeroes. */
   void discard(long start, long end, Set<WriteOption> durability) throws IOException {
     zero(start, end, durability, Member::discard);
   }
@@ -409,7 +439,7 @@ public final class ArrayData {
     recordMended();
   }
 
-  /** See {@link MemberWrites#losses}. */
+  /** Returns how often acknowledged writes may have been lost; see {@link MemberWrites#losses}. */
   long losses() {
     return writes.losses();
   }
@@ -438,7 +468,7 @@ public final class ArrayData {
         });
   }
 
-  /** The range is held by the caller. */
+  /** Applies a modifying operation to the members. The caller must hold the range. */
   private void change(
       long offset,
       long length,
@@ -476,7 +506,10 @@ public final class ArrayData {
     }
   }
 
-  /** A write in whose range the caller has, to be counted; empty if it must not begin. */
+  /**
+   * Returns a write to be counted in the bitmap, or an empty result if the write must not start.
+   * The caller must hold its range.
+   */
   Optional<CountedWrite> toCount(Legs.Write write) {
     long offset = write.offset();
     int length = write.bytes().length();
@@ -490,15 +523,16 @@ public final class ArrayData {
                   bitmap,
                   account));
     } catch (DeviceException e) {
-      return Optional.empty(); // an ordinary write says the same
+      return Optional.empty(); // The blocking write path reports the same error.
     }
   }
 
   /**
-   * The array's sectors in this range, which may end in the last sector's unit, past the array's
-   * end. Looked at again here, as the array may have become smaller since the request came.
+   * Returns the array's sectors in the given range, which may extend past the end of the array
+   * within the last member sector. The range is checked again here, because the array may have
+   * shrunk since the request arrived.
    *
-   * @param end where the array ends for the caller
+   * @param end the end of the array as the caller sees it
    */
   private SectorRange insideArray(long offset, long length, long end) throws DeviceException {
     SectorRange range = SectorRange.coveringBytes(offset, length);

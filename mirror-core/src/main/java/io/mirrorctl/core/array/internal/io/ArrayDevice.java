@@ -22,7 +22,7 @@ import java.util.Set;
 
 /**
  * The block device through which clients use an array. Requests are always aligned to the members'
- * sectors if the array is shared, and to md's logical block size if the superblocks record one.
+ * sectors if the array is clustered, and to md's logical block size if the superblocks record one.
  */
 public final class ArrayDevice implements BlockDevice {
   private static final int MAX_REQUEST_BYTES = 32 << 20;
@@ -38,8 +38,10 @@ public final class ArrayDevice implements BlockDevice {
   private final boolean readOnly;
 
   /**
-   * @param cutOff what readers see in place of what is there
-   * @param alignment the alignment in bytes to require in addition, or 1 for none
+   * Creates the device.
+   *
+   * @param cutOff the data that readers see in place of the data on the members
+   * @param alignment the additional alignment to require, in bytes, or 1 for none
    */
   public ArrayDevice(
       ArrayAccess access,
@@ -175,7 +177,7 @@ public final class ArrayDevice implements BlockDevice {
   public List<Extent> extents(long offset, long length) throws IOException {
     return cutOff.isEmpty()
         ? requests.extents(offset, length)
-        : List.of(new Extent(length, false, false)); // a hole may be shown as data
+        : List.of(new Extent(length, false, false)); // A hole may be reported as data.
   }
 
   private void checkWritable() throws DeviceException {
@@ -184,7 +186,10 @@ public final class ArrayDevice implements BlockDevice {
     }
   }
 
-  /** To read, change and write a sector would undo what another node writes there. */
+  /**
+   * Refuses an unaligned request, because a read-modify-write of a sector would undo another node's
+   * write to it.
+   */
   private void checkWhole(long offset, long length) throws DeviceException {
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {
       throw new DeviceException(
@@ -198,7 +203,8 @@ public final class ArrayDevice implements BlockDevice {
     if (bytes > most) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s: a request of %d bytes; at most %d are served".formatted(name, bytes, most));
+          "%s: a request of %d bytes is too large; at most %d are supported"
+              .formatted(name, bytes, most));
     }
   }
 

@@ -18,12 +18,16 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Writes what other members hold to places that are in a member's bad-block log. What it keeps now
- * leaves the log by a change of the members; on a clustered array before a write comes there again.
- * What no member holds is taken from one by the operator's word, or stays bad.
+ * The repair of the sectors in a member's bad-block log, which overwrites them with data from other
+ * members. Sectors that the member then retains are removed from the log through a change of
+ * members; on a clustered array this happens before they are written again. Sectors that no member
+ * holds are copied from a member that the operator names, or else remain bad.
  */
 public final class BadBlockRepair {
-  /** A sick disk takes seconds for each, and writes to the range wait. */
+  /**
+   * The maximum number of failed pieces per member. A failing disk takes seconds for each, and
+   * writes to the range wait in the meantime.
+   */
   private static final int MOST_FAILURES = 8;
 
   private final MemberChanges members;
@@ -37,9 +41,10 @@ public final class BadBlockRepair {
   }
 
   /**
-   * The range is held by the caller, and no other node writes there.
+   * Repairs the bad blocks in a range. The caller must hold the range, and no other node may write
+   * to it.
    *
-   * @param word the disk whose data counts where no member holds any; null for none
+   * @param word the disk whose data is used where no member has valid data, or null for none
    */
   public void run(SectorRange range, String word) throws IOException {
     for (Leg leg : members.current().inSync()) {
@@ -55,7 +60,7 @@ public final class BadBlockRepair {
     }
   }
 
-  /** Answers with what the member keeps now. */
+  /** Rewrites the bad sectors of a member, and returns the sectors that the member now retains. */
   private BadBlockLog rewrite(Leg leg, BadBlockLog bad, String word) throws IOException {
     BadBlockLog good = BadBlockLog.EMPTY;
     int failures = 0;
@@ -91,7 +96,7 @@ public final class BadBlockRepair {
       if (e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
-      return false; // nobody holds it
+      return false; // No member holds the data.
     }
   }
 
@@ -99,7 +104,10 @@ public final class BadBlockRepair {
     return member.logsLacks() ? member.lackedAmong(sectors) : member.badAmong(sectors);
   }
 
-  /** Whether the members in sync together hold it by their logs. */
+  /**
+   * Returns whether the in-sync members together hold the whole piece, according to their bad-block
+   * logs.
+   */
   private static boolean isHeld(MemberSet set, SectorRange piece) {
     BadBlockLog lost = BadBlockLog.of(piece);
     for (Leg leg : set.inSync()) {

@@ -10,17 +10,18 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * A write that the bitmap counts in, and out once.
+ * A write that is registered with the write-intent bitmap when it starts, and unregistered exactly
+ * once when it ends.
  *
- * <p>Threading: used by one thread after the other.
+ * <p>Threading: used by one thread at a time.
  */
 public final class CountedWrite {
   /**
-   * What all writes of an array share.
+   * The state that all writes of an array share.
    *
-   * @param failed rises when a write has left the members of unknown equality, before its range is
-   *     let go
-   * @param copyDue called then
+   * @param failed a counter that increases when a write has left the members possibly different,
+   *     before the write releases its range
+   * @param copyDue called when that counter has increased
    * @param written called when all members have the data of a write
    */
   public record Account(
@@ -36,9 +37,9 @@ public final class CountedWrite {
   private boolean ended;
 
   /**
-   * A write that is not counted yet.
+   * Creates a write that is not registered yet.
    *
-   * @param note from {@code ChecksumRequests.writing}
+   * @param note the action returned by {@code ChecksumRequests.writing}
    */
   CountedWrite(SectorRange range, Runnable note, WriteIntentBitmap bits, Account account) {
     this.note = note;
@@ -47,7 +48,7 @@ public final class CountedWrite {
     this.account = account;
   }
 
-  /** Returns when the range's bits are durable. */
+  /** Registers a write, and returns when the bits of its range are durable. */
   public static CountedWrite start(
       SectorRange range, Runnable note, WriteIntentBitmap bits, Account account)
       throws IOException {
@@ -55,22 +56,30 @@ public final class CountedWrite {
     return new CountedWrite(range, note, bits, account);
   }
 
-  /** Counts it if the range's bits are durable already. */
+  /**
+   * Registers the write if the bits of its range are already durable, and returns whether it did.
+   */
   boolean tryStart() {
     return bits.tryStartWrite(range);
   }
 
-  /** Counts it while they are not; see {@link WriteIntentBitmap#startFirstWrite}. */
+  /**
+   * Registers the write while the bits of its range are not yet durable; see {@link
+   * WriteIntentBitmap#startFirstWrite}.
+   */
   boolean startFirst(Batch batch, FirstWrite hearer) {
     return bits.startFirstWrite(range, batch, hearer);
   }
 
-  /** Sectors of the array. */
+  /** Returns the range of the write, in sectors of the array. */
   SectorRange range() {
     return range;
   }
 
-  /** All members have it: notes its checksums, then counts it out. */
+  /**
+   * Completes a write that all members have received: records its checksums, and then unregisters
+   * it.
+   */
   public void done() {
     boolean noted = false;
     try {
@@ -82,7 +91,7 @@ public final class CountedWrite {
     }
   }
 
-  /** Counts it out, if it was not before. */
+  /** Unregisters the write, unless that has already been done. */
   void end(boolean everywhere) {
     if (ended) {
       return;
@@ -97,7 +106,7 @@ public final class CountedWrite {
     }
   }
 
-  /** Counts it out, and reports the failure. */
+  /** Reports the failure of the write, and unregisters it. */
   void failed(IOException cause) {
     account.events.accept(new ArrayEvent.WriteFailed(range, cause.getMessage()));
     end(false);

@@ -23,40 +23,46 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * One operation on its way to every member that receives writes, tried until each of them has done
- * it or is condemned (decision 2).
+ * One operation that is sent to every member that receives writes. It is retried until each of
+ * those members has either completed it or been condemned (decision 2).
  *
- * <p>Threading: used by one thread after the other.
+ * <p>Threading: used by one thread at a time.
  */
 public final class MemberWrite {
-  /** Where the write goes, and what must admit it. */
+  /** The members to which the write goes, and the gates that must admit it. */
   public record Way(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
 
-  /** What an operation makes durable. */
+  /** The durability that an operation guarantees. */
   public enum Durable {
     NOTHING,
-    /** What it writes. */
+    /** The data that the operation writes becomes durable. */
     ITSELF,
-    /** All that was written before. */
+    /** All earlier writes become durable. */
     EVERYTHING;
 
-    /** Of a write. */
+    /** Returns the durability of a write. */
     static Durable of(boolean isDurable) {
       return isDurable ? ITSELF : NOTHING;
     }
   }
 
-  /** What came of an attempt. */
+  /** The outcome of one attempt. */
   private enum Outcome {
-    /** Every receiving member has done it. */
+    /** Every receiving member has completed the operation. */
     DONE,
-    /** All but those that are condemned, of which one may stay all the same. */
+    /**
+     * All members except the condemned ones have completed the operation, but a condemned member
+     * may still remain in the array.
+     */
     UNSETTLED,
-    /** A member failed, and may have to be tried again. */
+    /** A member failed, and may have to be retried. */
     FAILED
   }
 
-  /** Notified once when an operation may be acknowledged, or why not. */
+  /**
+   * A callback that is notified once, either that an operation may be acknowledged or that it has
+   * failed.
+   */
   interface Acknowledgement {
     void done();
 
@@ -73,17 +79,21 @@ public final class MemberWrite {
   private final Runnable failed;
   private final Legs.LegOperation operation;
 
-  /** Members that have done it. */
+  /** The members that have completed the operation. */
   private final Set<Member> done = new HashSet<>(4);
 
-  /** The logged places of a clustered array that it has made good. */
+  /**
+   * The logged bad sectors of a clustered array that the operation has overwritten with valid data.
+   */
   private Map<Member, BadBlockLog> overwritten = Map.of();
 
   /**
-   * @param writes deals with members that fail
-   * @param range where it writes
-   * @param failed called if no in-sync member could do it, before anything changes that waited for
-   *     the operation to end
+   * Creates an operation that has not started.
+   *
+   * @param writes the handler for members that fail
+   * @param range the range that the operation writes
+   * @param failed called if no in-sync member could complete the operation, before any change that
+   *     was waiting for the operation to end
    */
   MemberWrite(
       MemberWrites writes,
@@ -104,14 +114,17 @@ public final class MemberWrite {
   }
 
   /**
-   * Returns when it is done on every receiving member and the loss of those that failed is
-   * recorded, so that it may be acknowledged.
+   * Runs the operation. Returns when every receiving member has completed it and the loss of any
+   * failed member has been recorded, so that it may be acknowledged.
    */
   public void toAcknowledge() throws IOException {
     settle(attempt());
   }
 
-  /** As {@link #toAcknowledge}, but does not wait until losses are recorded. */
+  /**
+   * Runs the operation like {@link #toAcknowledge}, but does not wait until the loss of failed
+   * members has been recorded.
+   */
   void toReceivers() throws IOException {
     Outcome outcome = Outcome.FAILED;
     while (outcome == Outcome.FAILED) {
@@ -124,7 +137,8 @@ public final class MemberWrite {
     while (outcome != Outcome.DONE) {
       members.awaitSettled();
       if (!range.isEmpty() && (suspended.isShared() || isAnyBad())) {
-        // another node may have copied old data over it, or the member with the rest is lost
+        // Another node may have copied old data over the write, or the member that held the rest of
+        // it has been lost.
         done.clear();
         overwritten = Map.of();
       }
@@ -146,11 +160,12 @@ public final class MemberWrite {
   }
 
   /**
-   * As {@link #toAcknowledge}, but begins with the next {@link Batch#submit}, if nothing has to be
-   * waited for. The caller waits for nothing before it submits the batch.
+   * Runs the operation like {@link #toAcknowledge}, but starts it with the next {@link
+   * Batch#submit}, provided that it need not wait for anything. The caller must not block before it
+   * submits the batch.
    *
    * @param then notified on a thread that must not block
-   * @return false if it does not begin; nothing has happened then
+   * @return false if the operation was not started, in which case nothing has happened
    */
   boolean start(Batch batch, Acknowledgement then) {
     if (!gate.tryEnter()) {
@@ -175,12 +190,15 @@ public final class MemberWrite {
     return started;
   }
 
-  /** Whether what every member has done may be acknowledged. */
+  /**
+   * Returns whether an operation that every member has completed may be acknowledged without
+   * further work.
+   */
   private boolean isPlain() {
     return !members.isUnsettled() && !isAnyBad() && !members.current().isAnyMended();
   }
 
-  /** Still inside the gate. */
+  /** Handles the completion of a started operation, which is still inside the gate. */
   private void ended(List<Leg> targets, List<Legs.Failure> failures, Acknowledgement then) {
     if (failures.isEmpty() && isPlain()) {
       exit();
@@ -201,7 +219,7 @@ public final class MemberWrite {
     }
   }
 
-  /** Tries the receiving members that have not done it. */
+  /** Sends the operation to the receiving members that have not completed it. */
   private Outcome attempt() throws IOException {
     List<Leg> targets;
     List<Legs.Failure> failures;
@@ -222,7 +240,7 @@ public final class MemberWrite {
     return judge(targets, failures);
   }
 
-  /** Looks at how an attempt has ended, and leaves the gate. */
+  /** Evaluates the result of an attempt, and leaves the gate. */
   private Outcome judge(List<Leg> targets, List<Legs.Failure> failures) throws IOException {
     boolean nowhere = false;
     Outcome withoutFailure;
@@ -279,7 +297,10 @@ public final class MemberWrite {
     overwritten.values().removeIf(BadBlockLog::isEmpty);
   }
 
-  /** To be asked inside the gate: else a change may have settled which members were left out. */
+  /**
+   * Returns the outcome of an attempt in which no member failed. Must be called inside the gate;
+   * otherwise a change may already have settled which members were excluded.
+   */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
   }
@@ -294,9 +315,10 @@ public final class MemberWrite {
   }
 
   /**
-   * Whether an in-sync member has done it, or several have in part that together hold all of it.
+   * Returns whether an in-sync member has completed the operation, or several members have
+   * completed parts that together cover all of it.
    *
-   * @param failures those that have done it in part may be among them
+   * @param failures the failures, which may include members that completed a part
    */
   private boolean isDone(List<Legs.Failure> failures) {
     BadBlockLog missing = BadBlockLog.of(range);
@@ -319,7 +341,10 @@ public final class MemberWrite {
     return failures.isEmpty() ? !somewhere || missing.isEmpty() : somewhere && missing.isEmpty();
   }
 
-  /** While it waits for the gate or for a window it is inside neither. */
+  /**
+   * Enters the gate and the suspend list. While the operation waits for the gate or for a resync
+   * window, it is inside neither.
+   */
   private void enter() throws IOException {
     gate.enter();
     while (!suspended.tryEnter(range)) {

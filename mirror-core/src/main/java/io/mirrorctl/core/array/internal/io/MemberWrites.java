@@ -18,12 +18,13 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * Brings an operation to every member that receives writes, and deals with those that fail
- * (decision 2): a member that failed what an in-sync member could do is condemned; where no in-sync
- * member could do it, nobody is failed and the caller gets the error.
+ * The dispatcher that sends an operation to every member that receives writes, and handles the
+ * members that fail (decision 2). A member that fails an operation that an in-sync member completed
+ * is condemned. If no in-sync member could complete it, no member is failed and the caller receives
+ * the error.
  */
 public final class MemberWrites {
-  /** Of an operation that no window is in the way of. */
+  /** The range of an operation that no resync window can block. */
   private static final SectorRange NOWHERE = new SectorRange(0, 0);
 
   private static final long OUT_OF_SPACE_MILLIS = 10_000;
@@ -33,15 +34,21 @@ public final class MemberWrites {
   private final Consumer<ArrayEvent> events;
   private volatile Runnable afterLoss = () -> {};
 
-  /** How often the last in-sync member may have lost answered writes, and why it last did. */
+  /**
+   * How often the last in-sync member may have lost acknowledged writes. The next field holds the
+   * most recent reason.
+   */
   private final AtomicLong losses = new AtomicLong();
 
   private volatile String lastLoss = "";
 
-  /** How many of the losses a flush has reported. */
+  /** The number of losses that a flush has reported. */
   private volatile long told;
 
-  /** How often the storage has lost writes, and how often when the last good flush began. */
+  /**
+   * How often the storage has lost writes. The next field holds the count at the start of the last
+   * successful flush.
+   */
   private final AtomicLong restarts = new AtomicLong();
 
   private volatile long restartsKnown;
@@ -58,17 +65,17 @@ public final class MemberWrites {
   }
 
   /**
-   * The listener is called when the last in-sync member may have lost writes since its last flush,
-   * before it can be flushed again.
+   * Sets the listener that is called when the last in-sync member may have lost writes since its
+   * last flush, before that member can be flushed again.
    */
   public void afterLoss(Runnable listener) {
     afterLoss = listener;
   }
 
   /**
-   * For a client's flush: returns when everything that was acknowledged before is durable on every
-   * receiving member. After the last in-sync member lost what was not yet flushed, each flush fails
-   * that began before one had said so.
+   * Executes a client's flush, and returns when all previously acknowledged writes are durable on
+   * every receiving member. If the last in-sync member has lost unflushed writes, every flush fails
+   * that began before the loss was first reported.
    */
   void flush() throws IOException {
     long restarted = restarts.get();
@@ -79,7 +86,7 @@ public final class MemberWrites {
       throw e;
     } catch (IOException e) {
       if (DeviceException.kindOf(e) == IoFailure.CLOSED) {
-        throw e; // the node halts, say: a later flush reports losses
+        throw e; // For example, the node is halting. A later flush reports any losses.
       }
       long now = losses.get();
       told = now;
@@ -94,20 +101,27 @@ public final class MemberWrites {
     restartsKnown = restarted;
   }
 
-  /** How often the last in-sync member may have lost answered writes, reported or not. */
+  /**
+   * Returns how often the last in-sync member may have lost acknowledged writes, whether or not
+   * that has been reported.
+   */
   public long losses() {
     return losses.get();
   }
 
   /**
-   * Whether the storage has lost writes and no flush has succeeded since: a caller that flushed may
-   * not have been notified. A flush that failed on the way to the disks has lost nothing there.
+   * Returns whether the storage has lost writes and no flush has succeeded since, so that a caller
+   * that flushed may not have been notified. A flush that failed before it reached the disks has
+   * lost nothing on them.
    */
   public boolean hasLost() {
     return restarts.get() > restartsKnown;
   }
 
-  /** Nobody is to take it for a reason to flush again: that would be good, whatever was lost. */
+  /**
+   * Converts an error so that no caller treats it as a reason to retry the flush. A retry would
+   * succeed, regardless of what was lost.
+   */
   private static IOException asLoss(IOException e) {
     return switch (DeviceException.kindOf(e)) {
       case MEDIUM, OTHER -> e;
@@ -115,7 +129,9 @@ public final class MemberWrites {
     };
   }
 
-  /** See {@link MirrorArray#isOutOfSpace}. */
+  /**
+   * Returns whether the members recently ran out of space; see {@link MirrorArray#isOutOfSpace}.
+   */
   public boolean isOutOfSpace() {
     return outOfSpaceAt.stream().anyMatch(time -> way.env().millis() - time < OUT_OF_SPACE_MILLIS);
   }
@@ -125,22 +141,24 @@ public final class MemberWrites {
     losses.incrementAndGet();
   }
 
-  /** For the array itself: flushes every receiving member. */
+  /** Flushes every receiving member on behalf of the array itself. */
   public void flushReceivers() throws IOException {
     toReceivers(Durable.EVERYTHING, new Legs.Flush());
   }
 
   /**
-   * Whether a flush failed of a member that had to stay. What was written before it may be lost at
-   * a power cut even if later flushes succeed, so no bit may be cleared any more.
+   * Returns whether a flush has failed on a member that had to remain in the array. Earlier writes
+   * may then be lost in a power failure even if later flushes succeed, so no bitmap bit may be
+   * cleared any more.
    */
   public boolean isDoubtful() {
     return doubtful;
   }
 
   /**
-   * A member that stays could not do it, so what it answered before may not become durable. A write
-   * that was to be durable may have failed for its own sake: its caller gets that error.
+   * Records the failure of a member that remains in the array, whose earlier acknowledged writes
+   * may therefore not become durable. A durable write may also have failed for a reason that
+   * concerns only that write, and its caller then receives the error.
    */
   public void doubt(Legs.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
@@ -164,18 +182,18 @@ public final class MemberWrites {
   }
 
   /**
-   * An operation that has not begun.
+   * Creates an operation that has not started.
    *
-   * @param range where it writes
-   * @param failed called if no in-sync member could do it, before anything changes that waited for
-   *     the operation to end
+   * @param range the range that the operation writes
+   * @param failed called if no in-sync member could complete the operation, before any change that
+   *     was waiting for the operation to end
    */
   public MemberWrite write(
       SectorRange range, Durable durable, Runnable failed, Legs.LegOperation operation) {
     return new MemberWrite(this, way, range, durable, failed, operation);
   }
 
-  /** Brings an operation of the array itself to every receiving member. */
+  /** Sends an internal operation of the array to every receiving member. */
   public void toReceivers(Legs.LegOperation operation) throws IOException {
     toReceivers(Durable.NOTHING, operation);
   }
@@ -185,9 +203,10 @@ public final class MemberWrites {
   }
 
   /**
-   * Stops using a member, or, if it is the last, notifies its device that the loss is known.
+   * Stops using a member or, if it is the last in-sync member, notifies its device that the loss is
+   * known.
    *
-   * @return false if it is the last in-sync member, which stays
+   * @return false if the member is the last in-sync member, which remains in use
    */
   @CanIgnoreReturnValue
   public boolean lose(Legs.Failure failure) {
@@ -199,7 +218,9 @@ public final class MemberWrites {
     boolean hadAlone = restarted && members.current().isOnlyHolder(failure.leg());
     boolean condemned = members.condemn(failure);
     if (hadAlone && condemned) {
-      toTell("the storage of %s was restarted, where others have bad blocks".formatted(member));
+      toTell(
+          "the storage of %s was restarted, and it held the only copy of sectors where other members have bad blocks"
+              .formatted(member));
     }
     if (restarted && !condemned) {
       toTell("the storage of the last in-sync member was restarted");

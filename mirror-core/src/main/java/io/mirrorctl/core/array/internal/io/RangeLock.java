@@ -13,15 +13,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * Gives ranges of the array to one user at a time, in the order of asking (invariant I12): a write,
- * the copying of a range, the repair of a read error, a window in which nobody may write.
+ * A lock that grants ranges of the array to one user at a time, in the order of the requests
+ * (invariant I12). Its users are writes, the copying of a range, the repair of a read error, and
+ * windows in which no write is allowed.
  *
- * <p>Contract: two holds that overlap never exist at once, and of two overlapping requests the one
- * that came first is served first. Requests that do not overlap do not wait for each other.
+ * <p>Two overlapping holds never exist at the same time, and of two overlapping requests the
+ * earlier one is served first. Requests that do not overlap do not wait for each other.
  *
- * <p>Threading: any thread; a hold may be released by another thread than the one that got it. One
- * lock, never held across I/O. Cost grows with the number of holds and waiters, which the NBD
- * server bounds.
+ * <p>Threading: safe to call from any thread. A hold may be released by a different thread from the
+ * one that acquired it. There is one internal lock, which is never held across I/O. The cost grows
+ * with the number of holds and waiters, which the NBD server bounds.
  */
 public final class RangeLock {
   private static final SectorRange NONE = new SectorRange(0, 0);
@@ -29,14 +30,20 @@ public final class RangeLock {
   private final ReentrantLock lock = new ReentrantLock();
   private final List<Hold> queue = new ArrayList<>();
 
-  /** Changed under the lock only; lets readers see without it that no range is held. */
+  /**
+   * The size of the queue. It is changed only under the lock, and lets readers see without the lock
+   * that no range is held.
+   */
   private volatile int size;
 
-  /** A range that its owner has, until closed. */
+  /** A range that its owner holds until it is closed. */
   public final class Hold implements AutoCloseable {
     private final SectorRange range;
 
-    /** Held and let go together with it; empty if there is only one. */
+    /**
+     * A second range that is acquired and released together with the first. It is empty if there is
+     * only one range.
+     */
     private final SectorRange second;
 
     private final Condition turn = lock.newCondition();
@@ -85,13 +92,18 @@ public final class RangeLock {
     }
   }
 
-  /** Waits for every earlier overlapping request to end; interruptible while it waits. */
+  /**
+   * Acquires a range, waiting for all earlier overlapping requests to end. The wait is
+   * interruptible.
+   */
   public Hold acquire(SectorRange range) throws InterruptedIOException {
     return acquire(range, NONE);
   }
 
-  /** The same for two ranges, which are had only together: so nobody has one and waits. */
-  @SuppressWarnings("WaitNotInLoop") // the loop is below
+  /**
+   * Acquires two ranges atomically, so that no caller holds one range while it waits for the other.
+   */
+  @SuppressWarnings("WaitNotInLoop") // The loop is in the private acquire method.
   public Hold acquire(SectorRange range, SectorRange second) throws InterruptedIOException {
     return acquire(
             new Hold(range, second),
@@ -102,7 +114,7 @@ public final class RangeLock {
         .orElseThrow();
   }
 
-  /** The same if nobody has or awaits any of the range. */
+  /** Acquires a range if no other request holds or awaits any part of it. */
   Optional<Hold> tryAcquire(SectorRange range) {
     lock.lock();
     try {
@@ -118,7 +130,7 @@ public final class RangeLock {
     }
   }
 
-  /** The same for at most so long; empty if that was not enough. */
+  /** Acquires a range, waiting for at most the given time. Returns an empty result on timeout. */
   public Optional<Hold> acquire(SectorRange range, long nanos, Env env)
       throws InterruptedIOException {
     long end = env.ticker().read() + nanos;
@@ -133,7 +145,7 @@ public final class RangeLock {
         });
   }
 
-  /** Waits for a signal; false if there is no time left for that. */
+  /** A wait for a signal, which returns false if no time is left. */
   private interface Wait {
     boolean on(Condition turn) throws InterruptedException;
   }
@@ -176,12 +188,12 @@ public final class RangeLock {
     }
   }
 
-  /** How many requests hold or wait for ranges. */
+  /** Returns the number of requests that hold or await ranges. */
   public int size() {
     return size;
   }
 
-  /** Whether nobody holds any of the range or waits for it. */
+  /** Returns whether no request holds or awaits any part of the range. */
   public boolean isFree(SectorRange range) {
     if (size == 0) {
       return true;
@@ -194,7 +206,7 @@ public final class RangeLock {
     }
   }
 
-  /** Lock held. */
+  /** Returns whether the range is free. The caller must hold the lock. */
   private boolean isFreeHeld(SectorRange range) {
     for (Hold hold : queue) {
       if (hold.overlaps(range)) {

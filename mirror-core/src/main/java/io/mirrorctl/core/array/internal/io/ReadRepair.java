@@ -31,11 +31,11 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Serves a read that a member could not: from another member, whose data is then written back over
- * the unreadable sectors and read again. The range is held meanwhile, so that no older data goes
- * over a write that came in between. A member that cannot be mended, has had too many errors, or is
- * gone altogether is failed; the last in-sync member never is, its error goes to the client. On a
- * read-only array nothing is mended.
+ * The handler for a read that a member has failed. It reads the data from another member, writes it
+ * back over the unreadable sectors, and reads it again to verify it. The range is locked in the
+ * meantime, so that older data cannot overwrite a concurrent write. A member is failed if it cannot
+ * be repaired, has had too many errors, or is gone altogether. The last in-sync member is never
+ * failed; its error goes to the client. On a read-only array nothing is repaired.
  */
 public final class ReadRepair {
   private final RangeLock ranges;
@@ -79,8 +79,8 @@ public final class ReadRepair {
   /**
    * Fills the buffer from a member that can be read.
    *
-   * @param rangeHeld the caller has the range already; on a shared array nothing is mended then, as
-   *     another node may be copying there
+   * @param rangeHeld whether the caller already holds the range; on a clustered array nothing is
+   *     repaired in that case, because another node may be copying there
    */
   void read(Legs.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
@@ -91,10 +91,11 @@ public final class ReadRepair {
     SectorRange range = toHold(offset, into.remaining());
     try (ClusterPort.Permit permit = cluster.beginRepair()) {
       try {
-        // rewriting beside another node's writes would undo them
+        // Rewriting concurrently with another node's writes would undo them.
         permit.announce(List.of(ClusterPort.Window.of(range)));
         try (var _ = ranges.acquire(range)) {
-          boolean same = !bitmap.isAnyNeeded(range); // else a write failed in between
+          // Otherwise a write has failed in the meantime.
+          boolean same = !bitmap.isAnyNeeded(range);
           readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
         }
       } finally {
@@ -107,19 +108,20 @@ public final class ReadRepair {
   }
 
   /**
-   * The same for a caller that holds the range, and a window in which no other node copies or
-   * writes.
+   * Fills the buffer from a member that can be read, for a caller that holds the range and a window
+   * in which no other node copies or writes.
    */
   public void readInWindow(Legs.Failure failure, long offset, ByteBuffer into) throws IOException {
     readHeld(failure, offset, into, failure.leg().member(), true);
   }
 
   /**
-   * Fills the buffer with all of a piece that any member can read. A sector counts as lost only if
-   * the disks say that they cannot read it: else it may come the next time.
+   * Fills the buffer with every part of a piece that any member can read. A sector counts as lost
+   * only if the disks report that they cannot read it, because after any other error it may be
+   * readable next time.
    *
-   * @param first the failure of the member that was asked for the piece, if any
-   * @return the sectors that nobody can read
+   * @param first the failure of the member from which the piece was first requested, if any
+   * @return the sectors that no member can read
    */
   public BadBlockLog salvage(Optional<Legs.Failure> first, long offset, ByteBuffer into)
       throws IOException {
@@ -141,7 +143,9 @@ public final class ReadRepair {
     return lost;
   }
 
-  /** A checksum can be verified only while its entire block is held. */
+  /**
+   * Returns the range to lock. A checksum can be verified only while its entire block is locked.
+   */
   private SectorRange toHold(long offset, int length) {
     SectorRange sectors = SectorRange.coveringBytes(offset, length);
     var array = new SectorRange(0, Math.max(sectors.end(), members.current().sizeSectors()));
@@ -171,7 +175,10 @@ public final class ReadRepair {
     }
   }
 
-  /** Whether the disk can be read elsewhere: else an error may say nothing of the place. */
+  /**
+   * Returns whether the disk can be read at another location. If not, an error may be unrelated to
+   * the sectors that were requested.
+   */
   private boolean answers(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
     gate.enter();
@@ -203,11 +210,11 @@ public final class ReadRepair {
     }
   }
 
-  /** What went wrong for one request. */
+  /** The errors of one request. */
   private static final class Errors {
     private final Set<Member> counted = new HashSet<>();
 
-    /** Whether there was an error that says nothing of the medium. */
+    /** Whether an error occurred that was not a medium error. */
     private boolean others;
 
     void add(Legs.Failure failure) {
@@ -218,7 +225,7 @@ public final class ReadRepair {
     }
   }
 
-  /** No member is left that could be asked. */
+  /** Signals that no member is left from which the data could be read. */
   private static final class NobodyReads extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -232,16 +239,18 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece, each from the member that reads of it are served from. The
-   * caller holds the range and has a window there.
+   * Fills the buffer piece by piece, reading each piece from the member that normally serves it.
+   * The caller must hold the range and a resync window for it.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
   }
 
   /**
-   * @param asked the member that the caller wanted to read; it gives all pieces that it can, so
-   *     that a scrub sees this member and not another; null for any
+   * Reads a range piece by piece.
+   *
+   * @param asked the member that the caller wanted to read, or null for any member. It supplies
+   *     every piece that it can, so that a check sees this member and not another.
    */
   private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {
@@ -279,7 +288,7 @@ public final class ReadRepair {
     members.awaitSettled();
   }
 
-  /** Answers with the next failure, or null when the buffer is filled. */
+  /** Reads from another member. Returns the next failure, or null once the buffer is filled. */
   private Legs.Failure readOther(
       long offset, ByteBuffer into, Set<Member> failed, Member asked, Legs.Failure last)
       throws IOException {
@@ -311,7 +320,7 @@ public final class ReadRepair {
     }
   }
 
-  /** The error that goes to the caller of the read. */
+  /** Returns the error to report to the caller of the read. */
   private IOException told(NobodyReads e) {
     Legs.Failure last = e.last;
     if (last == null) {
@@ -335,7 +344,7 @@ public final class ReadRepair {
         gate.exit();
       }
       if (failure != null) {
-        // a member that comes back by bitmap lacks it
+        // A member that is re-added by bitmap would otherwise lack this data.
         bitmap.markMissed(SectorRange.coveringBytes(offset, good.remaining()));
         writes.lose(failure);
       }
@@ -357,7 +366,7 @@ public final class ReadRepair {
     return Legs.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
   }
 
-  /** Throws if what was written does not come back. */
+  /** Reads back data that was written, and throws if it differs. */
   static void checkKept(Member member, SectorRange range, ByteBuffer written) throws IOException {
     ByteBuffer again = ByteBuffer.allocate(written.remaining());
     try {
@@ -369,7 +378,8 @@ public final class ReadRepair {
       throw member.unreadable(
           range,
           new DeviceException(
-              IoFailure.MEDIUM, member + ": sectors " + range + " do not keep what is written"));
+              IoFailure.MEDIUM,
+              member + ": sectors " + range + " do not retain the data written to them"));
     }
   }
 
@@ -380,7 +390,10 @@ public final class ReadRepair {
     events.accept(new ArrayEvent.ReadErrorCorrected(member.disk(), range, count));
   }
 
-  /** Writes the right data over what a member has, durably, and checks that it keeps them. */
+  /**
+   * Durably overwrites a member's data with the correct data, and verifies that the member retains
+   * it.
+   */
   public static void overwrite(Member member, SectorRange range, ByteBuffer good)
       throws IOException {
     member.write(range.startBytes(), good.duplicate(), WriteOption.ONLY_DURABLE);

@@ -8,7 +8,10 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Predicate;
 
-/** Implements each {@link ReadPolicy}: selects the in-sync member that serves a read. */
+/**
+ * The implementations of {@link ReadPolicy}, each of which selects the in-sync member that serves a
+ * read.
+ */
 public enum ReadSelection {
   LOCAL {
     @Override
@@ -34,7 +37,7 @@ public enum ReadSelection {
     }
   };
 
-  /** Bytes of array space that are read from one member. */
+  /** The size of the units of array space that are each read from one member. */
   public static final int UNIT_BYTES = 1 << 20;
 
   private static final AtomicLong TURN = new AtomicLong();
@@ -49,16 +52,19 @@ public enum ReadSelection {
   }
 
   /**
-   * Returns the member to read from, or empty if no in-sync member is usable.
+   * Returns the member to read from, or an empty result if no in-sync member is usable.
    *
-   * @param unit number of the unit of {@link #UNIT_BYTES}
-   * @param settled whether the in-sync members hold the same there
-   * @param usable leaves out members, for example those that just failed to read it
+   * @param unit the number of the unit of {@link #UNIT_BYTES}
+   * @param settled whether the in-sync members hold the same data in that range
+   * @param usable excludes members, for example those that have just failed to read the range
    */
   public abstract Optional<Leg> choose(
       MemberSet set, long unit, boolean settled, Predicate<Leg> usable);
 
-  /** Whether the choice depends on what is settled; if not, it need not be found out. */
+  /**
+   * Returns whether the choice depends on whether the members hold the same data. If not, the
+   * caller need not determine that.
+   */
   boolean asksWhatIsSettled() {
     return true;
   }
@@ -90,7 +96,8 @@ public enum ReadSelection {
   }
 
   /**
-   * Part of the contract between nodes: a change here needs a new version in the join parameters.
+   * Computes the hash that assigns units to members. It is part of the contract between nodes, so a
+   * change here needs a new version in the join parameters.
    */
   private static long hash(Leg leg, long unit) {
     var uuid = leg.member().uuid();

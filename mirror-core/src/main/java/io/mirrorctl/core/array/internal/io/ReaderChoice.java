@@ -16,8 +16,8 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * Chooses the members that a read goes to: what {@link ReadPolicy} says, of the members that hold
- * the data.
+ * The selector of the members to which a read goes. It applies the {@link ReadPolicy} to the
+ * members that hold the data.
  */
 public final class ReaderChoice {
   private final MemberChanges members;
@@ -33,13 +33,14 @@ public final class ReaderChoice {
     this.policy = policy;
   }
 
-  /** A run of bytes that is read from one member. */
+  /** A contiguous range of bytes that is read from one member. */
   public record Part(Leg leg, long offset, long length) {}
 
   /**
-   * At most so many parts from the offset on.
+   * Splits a range into at most the given number of parts, starting at the offset.
    *
-   * @param unsettled known to be; else it is looked at
+   * @param unsettled whether the members are known to possibly differ in the range; if false, this
+   *     method checks
    */
   public List<Part> parts(MemberSet set, long offset, long length, int most, boolean unsettled)
       throws IOException {
@@ -62,7 +63,10 @@ public final class ReaderChoice {
     return parts;
   }
 
-  /** What the policy reads from one member; but around bad blocks each small piece for itself. */
+  /**
+   * Returns the end of the run that the policy reads from one member. Near bad blocks, each small
+   * piece is a separate run.
+   */
   private static long endOfRun(MemberSet set, long at) {
     if (set.inSync().size() == 1) {
       return Long.MAX_VALUE;
@@ -84,7 +88,7 @@ public final class ReaderChoice {
     long bytes = BadBlocks.PIECE_BYTES;
     long start = offset / bytes * bytes;
     long end = Math.ceilDiv(offset + length, bytes) * bytes;
-    Predicate<Leg> best = // from which a resync would copy these pieces
+    Predicate<Leg> best = // Prefer the member from which a resync would copy these pieces.
         settled ? better : leg -> leg.member().isGood(start, end - start);
     Optional<Leg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
     return reader
@@ -102,8 +106,8 @@ public final class ReaderChoice {
   }
 
   /**
-   * Whether another member holds the same and answers, so that the read need not wait for this one.
-   * Where other nodes may be writing that is not known.
+   * Returns whether another responsive member holds the same data, so that the read need not wait
+   * for this member. Where other nodes may be writing, this cannot be known.
    */
   boolean isElsewhere(MemberSet set, Part part) {
     return set.inSync().size() > 1
@@ -116,8 +120,8 @@ public final class ReaderChoice {
   }
 
   /**
-   * Whether all in-sync members hold the same there, or it does not matter, as the policy would
-   * choose the same member anyway: see {@link ReadPolicy}.
+   * Returns whether all in-sync members hold the same data in the range, or whether that does not
+   * matter because the policy would choose the same member anyway; see {@link ReadPolicy}.
    */
   boolean isSettled(MemberSet set, long offset, long length) {
     if (set.inSync().size() == 1 || !policy.asksWhatIsSettled()) {
@@ -128,8 +132,8 @@ public final class ReaderChoice {
   }
 
   /**
-   * Whether the part may hold a write that a condemned member lacks: until the loss of that member
-   * is on disk, a restart could read its old data.
+   * Returns whether the part may contain a write that a condemned member lacks. Until the loss of
+   * that member is recorded on disk, a restart could read its old data.
    */
   boolean mayBeUndone(MemberSet set, Part part) {
     return set.inSync().size() > 1

@@ -22,14 +22,20 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Clients' requests that begin without waiting, many with one {@link Batch#submit}, and end without
- * a thread of their own. They keep to all that {@link ArrayData} keeps to; one that waits for more
- * than bits is not begun here, and one that fails goes on there, with its range and bits kept.
+ * The asynchronous path for client requests. Requests start without blocking, many with a single
+ * {@link Batch#submit}, and complete without a thread of their own. They follow the same rules as
+ * those in {@link ArrayData}. A request that must wait for anything other than the bitmap is not
+ * started here. A request that fails continues in {@link ArrayData}, and keeps its range lock and
+ * its bits.
  *
- * <p>Units: bytes of the array, in whole sectors of the members.
+ * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
+ * members.
  */
 public final class StartedRequests {
-  /** Beyond so many, requests wait for the threads of their server, which has a limit. */
+  /**
+   * The number of threads at which no more requests are started here. Further requests wait for the
+   * threads of their server, whose number is limited.
+   */
   static final int MOST_THREADS = 256;
 
   private final MemberChanges members;
@@ -62,7 +68,7 @@ public final class StartedRequests {
     this.env = env;
   }
 
-  /** See {@link io.mirrorctl.core.block.BlockDevice#start}. */
+  /** Starts a request as described in {@link io.mirrorctl.core.block.BlockDevice#start}. */
   boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int length = buffer.remaining();
     if (length == 0 || !data.isAligned(offset, length) || !data.isInside(offset, length)) {
@@ -105,7 +111,7 @@ public final class StartedRequests {
     return started;
   }
 
-  /** A write under way, with all that it holds. */
+  /** A write in flight, together with the resources that it holds. */
   private final class Write implements MemberWrite.Acknowledgement, FirstWrite {
     private final RangeLock.Hold held;
     private final CountedWrite counted;
@@ -119,7 +125,10 @@ public final class StartedRequests {
       this.transfer = transfer;
     }
 
-    /** Begins it, or has its bits made durable; false if it has to wait for anything else. */
+    /**
+     * Starts the write, or first requests that its bits be made durable. Returns false if the write
+     * must wait for anything else.
+     */
     private boolean start(Batch batch) {
       return counted.tryStart() ? startCounted(batch) : counted.startFirst(batch, this);
     }
@@ -162,7 +171,10 @@ public final class StartedRequests {
       env.ioWhenPossible(this::goOn);
     }
 
-    /** Waits for what it has to wait for. Its range was never let go, nor is it before the end. */
+    /**
+     * Continues the write on a thread that may block. The range stays locked from the start of the
+     * write until it completes.
+     */
     private void goOn() {
       write.bytes().unpin();
       Transfer.Outcome outcome = Transfer.Outcome.UNFINISHED;
@@ -173,7 +185,7 @@ public final class StartedRequests {
         }
       } catch (IOException e) {
         outcome = failure(e);
-      } catch (RuntimeException | Error e) { // the writer must get a completion
+      } catch (RuntimeException | Error e) { // The writer must always receive a completion.
         outcome = failure(new IOException("internal error: " + e, e));
       }
       held.close();
@@ -251,7 +263,7 @@ public final class StartedRequests {
         started = true;
       }
     } catch (IOException e) {
-      return false; // an ordinary read says the same
+      return false; // The blocking read will report the same error.
     } finally {
       if (!started) {
         gate.exit();
@@ -260,7 +272,7 @@ public final class StartedRequests {
     return started;
   }
 
-  /** A read under way, inside the gate. */
+  /** A read in flight. It has entered the I/O gate. */
   private final class Read implements DiskRequest.End {
     private final MemberSet set;
     private final ReaderChoice.Part part;
@@ -270,7 +282,7 @@ public final class StartedRequests {
     private final ByteBuffer into;
     private final Transfer transfer;
 
-    /** The range, if reads hold theirs. */
+    /** The range lock, if reads lock their ranges. */
     private final Optional<RangeLock.Hold> held;
 
     private Read(
@@ -310,7 +322,11 @@ public final class StartedRequests {
       }
     }
 
-    /** In this order: a write that fails makes the range unsettled before it is counted out. */
+    /**
+     * Returns whether the data that was read may still be rolled back. The order of the checks
+     * matters, because a failed write marks its range as unsettled before it stops being counted as
+     * in flight.
+     */
     private boolean mayBeUndone() {
       try {
         return data.isRaced(set, part, failedBefore)
@@ -322,9 +338,9 @@ public final class StartedRequests {
     }
 
     /**
-     * Completes the read on a thread.
+     * Completes the read on a thread that may block.
      *
-     * @param isRead whether the data only remains to be verified
+     * @param isRead whether the data has been read and only remains to be verified
      */
     private Transfer.Outcome again(@Nullable Throwable thrown, boolean isRead) {
       try {
@@ -343,7 +359,7 @@ public final class StartedRequests {
         return Transfer.Outcome.DONE;
       } catch (IOException e) {
         return failure(e);
-      } catch (RuntimeException | Error e) { // the reader must get a completion
+      } catch (RuntimeException | Error e) { // The reader must always receive a completion.
         return failure(new IOException("internal error: " + e, e));
       }
     }

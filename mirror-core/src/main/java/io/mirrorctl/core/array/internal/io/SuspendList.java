@@ -17,16 +17,17 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * Where other nodes are copying, so that this node does not write there (invariant I3), and where
- * this node writes, so that it can report when it no longer does. Looking for a window and being
- * counted as in flight are one step, or a window could be announced between the two.
+ * Tracks the ranges that other nodes are copying, so that this node does not write to them
+ * (invariant I3). It also tracks the ranges that this node is writing, so that it can report when
+ * those writes have completed. Checking for a resync window and registering a write as in flight
+ * are one atomic step; otherwise, a window could be announced between the two.
  *
- * <p>Contract: between the return of {@link #suspend} and the next one of the same slot no pass is
- * out that touches its windows. A thread with a pass waits for nothing but the members it talks to;
- * so one that has to wait for something else, like the recording of a member's loss, gives it back
- * before.
+ * <p>Contract: from the return of {@link #suspend} until the next call for the same slot, no
+ * registered write overlaps that slot's windows. A thread with a registered write may wait only for
+ * the members that it accesses. If it must wait for anything else, such as the recording of a
+ * member failure, it must deregister the write first.
  *
- * <p>Threading: any thread.
+ * <p>Threading: may be used from any thread.
  */
 public final class SuspendList {
   private final ReentrantLock lock = new ReentrantLock();
@@ -39,7 +40,7 @@ public final class SuspendList {
   private String closed;
   private volatile BiConsumer<List<SectorRange>, List<SectorRange>> listener = (_, _) -> {};
 
-  /** A write that waits; equal to no other. */
+  /** A waiting write. Instances are compared by identity. */
   private static final class Waiter {
     private final SectorRange range;
     private final long since;
@@ -51,24 +52,29 @@ public final class SuspendList {
   }
 
   /**
-   * @param shared whether there are other nodes; if not, nothing is ever counted
+   * Creates an empty list.
+   *
+   * @param shared whether other nodes use the array; if not, writes are never registered
    */
   public SuspendList(boolean shared, Ticker ticker) {
     this.shared = shared;
     this.ticker = ticker;
   }
 
-  /** Sets the receiver of a node's old and new windows. It must not block. */
+  /** Sets the listener that receives a node's old and new windows. The listener must not block. */
   public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
     listener = receiver;
   }
 
-  /** Whether other nodes may copy. */
+  /** Returns whether other nodes may copy ranges of the array. */
   boolean isShared() {
     return shared;
   }
 
-  /** Takes a pass if no window is in the way. */
+  /**
+   * Registers a write as in flight unless its range overlaps a window, and returns whether it was
+   * registered.
+   */
   public boolean tryEnter(SectorRange range) {
     if (!shared) {
       return true;
@@ -98,7 +104,10 @@ public final class SuspendList {
     }
   }
 
-  /** Returns when no window is in the way, which may be over again before the next step. */
+  /**
+   * Waits until no window overlaps the range. A new window may cover the range again before the
+   * caller's next step.
+   */
   void awaitFree(SectorRange range) throws DeviceException, InterruptedIOException {
     lock.lock();
     var waiter = new Waiter(range, ticker.read());
@@ -112,14 +121,17 @@ public final class SuspendList {
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while another node copies " + range);
+      throw new InterruptedIOException("interrupted while another node is copying " + range);
     } finally {
       waiting.remove(waiter);
       lock.unlock();
     }
   }
 
-  /** Which writes wait for which nodes; empty if none waits. */
+  /**
+   * Returns the writes that are waiting, grouped by the node that they wait for. The list is empty
+   * if no write is waiting.
+   */
   public List<ArrayWait> waits() {
     lock.lock();
     try {
@@ -127,7 +139,7 @@ public final class SuspendList {
       windows.forEach((slot, ranges) -> {
         List<Waiter> behind =
             waiting.stream().filter(waiter -> overlaps(waiter.range, ranges)).toList();
-        if (!behind.isEmpty()) { // they stand in the order in which they came
+        if (!behind.isEmpty()) { // The waiters are in order of arrival.
           long nanos = ticker.read() - behind.getFirst().since;
           waits.add(
               new ArrayWait.Suspended(slot, behind.size(), TimeUnit.NANOSECONDS.toMillis(nanos)));
@@ -139,7 +151,7 @@ public final class SuspendList {
     }
   }
 
-  /** Where other nodes copy, by slot. */
+  /** Returns the ranges that other nodes are copying, by slot. */
   public Map<Integer, List<SectorRange>> windows() {
     lock.lock();
     try {
@@ -150,8 +162,8 @@ public final class SuspendList {
   }
 
   /**
-   * The node of this slot copies these ranges and no others; returns when nothing of this node is
-   * in flight there.
+   * Replaces the ranges that the node of the given slot is copying, and waits until this node has
+   * no write in flight in them.
    */
   public void suspend(int slot, List<SectorRange> ranges) {
     lock.lock();
@@ -171,7 +183,7 @@ public final class SuspendList {
     }
   }
 
-  /** A caller that waits, or would wait, gets this reason instead. */
+  /** Makes every current and future wait fail with the given reason. */
   void fail(String reason) {
     lock.lock();
     try {

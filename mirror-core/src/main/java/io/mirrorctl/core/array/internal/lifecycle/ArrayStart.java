@@ -23,8 +23,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The first changes that this node makes to an array: the superblocks say that it may be written,
- * and this node's slot has the bits of all slots that it answers for.
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
+ * mark the array as possibly being written, and this node's slot contains the bits of all slots for
+ * which it is responsible.
  */
 public final class ArrayStart {
   private final BitmapKind kind;
@@ -68,7 +69,8 @@ public final class ArrayStart {
     if (assembly.isAnyOlder()) {
       recordFilling();
     }
-    if (options.force()) { // only now: it shows which disks have to be filled
+    if (options
+        .force()) { // Erase other content only now, because it shows which disks must be rebuilt.
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
       }
@@ -79,7 +81,8 @@ public final class ArrayStart {
     }
     Optional<LateEffects> late = cluster.late();
     if (late.filter(LateEffects::metadata).isPresent()) {
-      long events = members.current().events(); // no slot shows for sure what was cleared below
+      // No slot reliably shows which bits were cleared at lower event counts.
+      long events = members.current().events();
       bitmap.updateHeader(header ->
           header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build());
     }
@@ -97,12 +100,14 @@ public final class ArrayStart {
   }
 
   /**
-   * Records which members are filled: their slots show their older state only until something is
-   * written there. An absent member may record something else with the current events.
+   * Records which members are being rebuilt, because their slots reveal their older state only
+   * until something is written to them. An absent member may record a different state with the
+   * current event count.
    */
   private void recordFilling() throws IOException {
     MemberSet set = members.current();
-    // an internal bitmap counts only if it has the events of the superblocks, and is written later
+    // An internal bitmap is valid only if it has the event count of the superblocks, and it is
+    // written later.
     boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
     List<Legs.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
@@ -115,8 +120,9 @@ public final class ArrayStart {
   }
 
   /**
-   * The first bits that this node sets: where its late writes may have left members different, or
-   * everywhere if one may have hit a slot, whose owner may have changed since.
+   * Sets this node's first bits, for the ranges in which its late writes may have left the members
+   * different. If a late write may have hit a slot, whose owner may have changed since, the whole
+   * array is marked.
    */
   private void markLate(LateEffects late) throws IOException {
     List<SectorRange> needed =
@@ -129,8 +135,10 @@ public final class ArrayStart {
   }
 
   /**
-   * A crash costs a member one rise of events at most. So where no slot has a trace they rise twice
-   * when the array starts and stops, and a member that has neither is known to be stale.
+   * Increments the event count once more if the array has no bitmap. A crash makes a member miss at
+   * most one increment. An array without a trace in any slot therefore increments the count twice
+   * when it starts and stops, so that a member that has missed both increments is known to be
+   * stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberChanges members) throws IOException {
     if (kind == BitmapKind.NONE) {

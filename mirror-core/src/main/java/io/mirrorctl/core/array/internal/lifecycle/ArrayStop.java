@@ -25,9 +25,9 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * The last changes that this node makes to an array: bits are cleared, the superblocks say whether
- * the members are equal, and the array gets another bitmap or logical blocks of another size if
- * that was asked for.
+ * Performs this node's last metadata updates when it stops an array. It clears bits, records in the
+ * superblocks whether the members are identical, and applies any requested change of the bitmap or
+ * the logical block size.
  */
 public final class ArrayStop {
   private final ArrayAccess access;
@@ -69,37 +69,41 @@ public final class ArrayStop {
     this.superblocks = superblocks;
   }
 
-  /** With the last change the array gets this bitmap. */
+  /** Schedules the given bitmap to be installed by the last metadata update. */
   public void changeBitmap(NextBitmap next) throws IOException {
     if (kind != BitmapKind.NONE && next.kind() != BitmapKind.NONE) {
-      throw ArrayException.failed("the bitmap it has goes first");
+      throw ArrayException.failed("the existing bitmap must be removed first");
     }
     change = Optional.of(planBitmap(next));
   }
 
-  /** Throws if the array could not have this bitmap. */
+  /** Throws an exception if the array cannot use the given bitmap. */
   public void checkBitmap(NextBitmap next) throws IOException {
     BitmapChange _ = planBitmap(next);
   }
 
-  /** With the last change the superblocks record this, 0 for nothing. */
+  /**
+   * Schedules the last metadata update to record the given logical block size in the superblocks,
+   * or no size if it is 0.
+   */
   public void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);
     int memberBytes =
         members.current().notFaulty().stream()
             .mapToInt(ArrayStop::sectorBytes)
             .reduce(SectorRange.SECTOR_BYTES, Math::max);
-    // Clearing md's field returns to the sectors of the members, but never enlarges the array's.
+    // Clearing md's field reverts to the sector size of the members, but never increases the
+    // array's sector size.
     nextSectorSize = Optional.of(SectorSize.of(bytes, Math.min(memberBytes, sectorSize.bytes())));
   }
 
-  /** See {@link MirrorArray#changeSectorSizeAtStop}. */
+  /** Implements {@link MirrorArray#changeSectorSizeAtStop}. */
   public void changeSectorSize(int bytes) throws IOException {
     checkSectorSize(bytes);
     nextSectorSize = Optional.of(SectorSize.of(usesMdField() ? bytes : 0, bytes));
   }
 
-  /** See {@link MirrorArray#checkSectorSize}. */
+  /** Implements {@link MirrorArray#checkSectorSize}. */
   public void checkSectorSize(int bytes) throws IOException {
     access.checkWritable();
     if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
@@ -119,7 +123,10 @@ public final class ArrayStop {
     return leg.member().device().blockSizes().minimum();
   }
 
-  /** Smaller sectors are emulated by read-modify-write, which is safe only on a single node. */
+  /**
+   * Rejects members whose sectors are larger than the array's. Smaller sectors are emulated by
+   * read-modify-write, which is safe only on a single node.
+   */
   private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
     int bytes = sectorSize.bytes();
     for (Leg leg : set.legs()) {
@@ -131,7 +138,7 @@ public final class ArrayStop {
     }
   }
 
-  /** Throws if the array could not have blocks of this size. */
+  /** Throws an exception if the array cannot use the given logical block size. */
   public void checkLogicalBlockSize(int bytes) throws IOException {
     access.checkWritable();
     for (Leg leg : members.current().notFaulty()) {
@@ -148,13 +155,13 @@ public final class ArrayStop {
           "data is being copied between its members; wait until it is done");
     }
     if (next.kind() == BitmapKind.CLUSTERED) {
-      redo.checkNone(); // each slot needs a place there
+      redo.checkNone(); // Each slot needs its own space in the redo area.
       checkNoSectorEmulation(set);
     }
     return BitmapChange.plan(next, set);
   }
 
-  /** To be called when no client is left. */
+  /** Performs the last metadata updates. Must be called after all clients have finished. */
   void run() throws IOException {
     members.vacant().end();
     data.refuseWrites();
@@ -179,7 +186,10 @@ public final class ArrayStop {
     return set;
   }
 
-  /** A node that joins after this change says again that the array may be written. */
+  /**
+   * Prepares the last update by the last node of a shared array. A node that joins after this
+   * update marks the array as possibly being written again.
+   */
   private MemberSet asLastLeft(MemberSet set) {
     MemberSet last = asLast(set);
     if (cluster.deaths() < 0) {
@@ -188,7 +198,10 @@ public final class ArrayStop {
     return last;
   }
 
-  /** Clean, or from where a resync has to begin. */
+  /**
+   * Returns the resync offset to record: either the value for a clean array or the sector at which
+   * a resync must start.
+   */
   private long offsetAtStop() {
     if (writes.isDoubtful()) {
       return 0;

@@ -45,10 +45,12 @@ import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
 /**
- * The time in which this node has an array in use. A clustered array is claimed first, before
- * anything else is written to its members; after the end this node writes nothing there.
+ * Manages the period during which this node uses an array, from start to stop. A clustered array is
+ * claimed before anything else is written to its members. After the period has ended, this node
+ * writes nothing more to them.
  *
- * <p>Threading: {@link #begin} first, the rest from any thread.
+ * <p>Threading: {@link #begin} must be called first; the other methods may be called from any
+ * thread.
  */
 public final class ArrayUse {
   private static final System.Logger LOG = System.getLogger(ArrayUse.class.getName());
@@ -76,7 +78,7 @@ public final class ArrayUse {
   private final LongSupplier clientRequests;
   private long requests;
 
-  /** Whether clients made requests between the last two looks. */
+  /** Whether clients made requests between the last two disk checks. */
   private boolean isBusy;
 
   private final Optional<OwnershipClaims> claims;
@@ -149,13 +151,16 @@ public final class ArrayUse {
         of -> new OwnershipClaims(uuid, members, areas, expected, cluster, env, of));
   }
 
-  /** Only for an array that no cluster halts. */
+  /** Halts the array. Used only for an array that is not halted through a cluster. */
   private void halt(String reason) {
     halt.run(reason);
     events.accept(new ArrayEvent.Overruled(reason));
   }
 
-  /** The same, as another owner has changed its members; the claims show which owner. */
+  /**
+   * Stops all I/O, like {@link #overruled}, because another owner has changed the array's members.
+   * The ownership records identify that owner.
+   */
   public void taken(String reason) {
     claims.ifPresent(OwnershipClaims::lookNow);
     if (claims.filter(OwnershipClaims::isOverruled).isEmpty()) {
@@ -163,7 +168,10 @@ public final class ArrayUse {
     }
   }
 
-  /** Its disks are not its own any more: all requests fail, and nothing more is written. */
+  /**
+   * Stops all I/O because this node no longer owns the array's disks. All requests fail, and
+   * nothing more is written.
+   */
   public void overruled(String reason) {
     if (isOverruled) {
       return;
@@ -172,7 +180,10 @@ public final class ArrayUse {
     cluster.claimant().ifPresentOrElse(node -> node.overruled(reason), () -> halt(reason));
   }
 
-  /** What clients do not use is left to rest, unless it is known to be gone. */
+  /**
+   * Checks the member disks. While clients are idle, a disk is left alone unless it is known to be
+   * unreachable.
+   */
   private void look() {
     silent.look();
     long now = clientRequests.getAsLong();
@@ -186,15 +197,15 @@ public final class ArrayUse {
       try {
         expected.check(leg, how);
       } catch (DeviceException e) {
-        LOG.log(Level.DEBUG, "{0} is failed: {1}", leg.member(), e.getMessage());
+        LOG.log(Level.DEBUG, "{0} has failed: {1}", leg.member(), e.getMessage());
       }
     }
   }
 
   /**
-   * Makes the array ready for clients.
+   * Prepares the array for clients.
    *
-   * @throws ArrayException if somebody else has it in use
+   * @throws ArrayException if another owner is using the array
    */
   public void begin(Assembly assembly) throws IOException {
     boolean count = assembly.plan().keepsChecksums();
@@ -210,7 +221,8 @@ public final class ArrayUse {
     }
     boolean begun = false;
     try {
-      claims.ifPresent(OwnershipClaims::begin); // a disk that hangs can hold up the rest
+      // Start renewing the claims now, because a hung disk can delay the remaining steps.
+      claims.ifPresent(OwnershipClaims::begin);
       Optional<ChecksumCodec.Label> label = checksums.find(count);
       recordStart();
       start.run(assembly);
@@ -244,9 +256,9 @@ public final class ArrayUse {
   }
 
   /**
-   * The first node records the members before it writes their superblocks with the next event
-   * count. In the opposite order, a crash could leave a disk that no longer lists the missing
-   * members, while the cluster still allows a start from those.
+   * Records the start in the cluster. The first node records the members before it writes their
+   * superblocks with the next event count. In the opposite order, a crash could leave a disk that
+   * no longer lists the missing members, while the cluster still allows a start from those members.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -280,22 +292,31 @@ public final class ArrayUse {
     notices = notices.and(replay.notices());
   }
 
-  /** What was found worth saying at the beginning and is still so. */
+  /** Returns the notices from the start of the array that still apply. */
   public ImmutableList<String> notices() {
     return notices.at(members.current());
   }
 
-  /** The node of this slot is dead, and this one answers for what it left. */
+  /**
+   * Records that the node of the given slot is dead and that this node is now responsible for its
+   * unfinished work.
+   */
   public void adopted(int slot) {
     claims.ifPresent(own -> own.adopted(slot));
   }
 
-  /** Another node comes, and looks whether this one uses the same disks. */
+  /**
+   * Notifies the array that another node is joining and is checking whether this node uses the same
+   * disks.
+   */
   public void expecting() {
     claims.ifPresent(OwnershipClaims::hasten);
   }
 
-  /** Makes the last changes and closes the disks, once; an interrupt is kept for later. */
+  /**
+   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
+   * pending interrupt is deferred until the work is done.
+   */
   public void end() throws IOException {
     ending.lock();
     try {
@@ -305,7 +326,7 @@ public final class ArrayUse {
       ended = true;
       boolean interrupted = Thread.interrupted();
       daemon.close();
-      proposed.release(); // no client is left, and what follows waits for all writes
+      proposed.release(); // No client is left, and the following steps wait for all writes.
       try {
         boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
         if (!options.readOnly() && isOurs) {
@@ -353,12 +374,12 @@ public final class ArrayUse {
     }
   }
 
-  /** Whether it has ended with all that clients had written on stable storage. */
+  /** Returns whether the array has stopped with all client writes on stable storage. */
   public boolean hasKeptAll() {
     return keptAll;
   }
 
-  /** A node that has a clustered array for itself. */
+  /** The claimant for a node that uses a clustered array alone. */
   private static final class LoneClaimant implements ClusterPort.Claimant {
     private final ClaimOwner owner;
     private final Consumer<String> overruled;

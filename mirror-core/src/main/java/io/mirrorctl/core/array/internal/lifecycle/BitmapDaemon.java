@@ -11,8 +11,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Looks at the disks, sweeps the bitmap and stores checksums every daemon_sleep seconds, until
- * closed.
+ * A periodic task that checks the disks, sweeps the bitmap and stores checksums every daemon_sleep
+ * seconds, until it is closed.
  */
 final class BitmapDaemon implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
@@ -65,7 +65,7 @@ final class BitmapDaemon implements AutoCloseable {
     }
   }
 
-  /** Returns when no sweep runs and none will. */
+  /** Stops the periodic task, and waits for a running sweep to finish. */
   @Override
   public void close() {
     sweeping.lock();

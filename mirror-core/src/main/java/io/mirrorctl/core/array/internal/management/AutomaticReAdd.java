@@ -49,7 +49,7 @@ public final class AutomaticReAdd {
   private static final System.Logger LOG = System.getLogger(AutomaticReAdd.class.getName());
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
-  /** Nodes that reach a disk become ready within this time of each other. */
+  /** The time within which all nodes that can reach a disk are expected to become ready. */
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 
   private record FailureKey(UUID device, long events) {
@@ -106,7 +106,10 @@ public final class AutomaticReAdd {
     env.ioWhenPossible(() -> run(locator));
   }
 
-  /** Whether all nodes of the array support and enable the automatic re-add. Does not block. */
+  /**
+   * Returns whether all nodes of the array support and have enabled the automatic re-add. Does not
+   * block.
+   */
   public boolean isActive() {
     return enabled && agreement.allEnabled();
   }
@@ -118,7 +121,7 @@ public final class AutomaticReAdd {
     return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
   }
 
-  /** Whether a member is in use again after a transient failure. This may block. */
+  /** Returns whether a member is in use again after a transient failure. This method may block. */
   public boolean hasReturned(String disk) throws IOException {
     Optional<Member> member =
         members.current().receiving().stream()
@@ -200,7 +203,10 @@ public final class AutomaticReAdd {
     reconciledEvents = set.events();
   }
 
-  /** The nodes of a shared array cannot reopen a member without removing it first. */
+  /**
+   * Returns whether the disk is a member that was unplugged. The nodes of a shared array cannot
+   * reopen such a member without removing it first.
+   */
   private static boolean isUnplugged(MemberSet set, DiskId disk) {
     return set.find(disk.uuid()).filter(leg -> leg.member().isUnplugged()).isPresent();
   }
@@ -218,7 +224,10 @@ public final class AutomaticReAdd {
         .toList();
   }
 
-  /** A node that never had the faulty member open can add a new disk at the same address. */
+  /**
+   * Removes faulty members whose address is now used by another member. This happens when a node
+   * that never had the faulty member open adds a new disk at the same address.
+   */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (Leg leg : set.legs()) {
       if (leg.isFaulty()
@@ -290,7 +299,10 @@ public final class AutomaticReAdd {
     return device.isConnected() && device.stillOut().isEmpty() && device.trouble().isEmpty();
   }
 
-  /** The file descriptor of a local disk that was unplugged never works again. */
+  /**
+   * Returns whether the member must be reopened. The file descriptor of a local disk that was
+   * unplugged never works again.
+   */
   private boolean needsReopening(Leg leg) {
     return !cluster.isShared() && leg.member().isUnplugged();
   }

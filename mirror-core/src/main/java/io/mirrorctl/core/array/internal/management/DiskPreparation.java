@@ -46,10 +46,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Makes an incoming disk ready to join a running array: bitmap slots and bad-block log are written
- * here, the superblock by the change that takes the disk in. In a shared array, other nodes have to
- * find the disk first: for them it gets a superblock that lists no member, an
- * <em>announcement</em>, which is taken back if the disk does not become a member.
+ * Prepares an incoming disk to join a running array. This class writes the bitmap slots and the
+ * bad-block log; the superblock is written by the member change that adds the disk. In a shared
+ * array, the other nodes must find the disk first. For that purpose, the disk receives an
+ * <em>announcement</em>, which is a superblock that lists no members. The announcement is removed
+ * if the disk does not become a member.
  */
 public final class DiskPreparation {
   private final String name;
@@ -102,9 +103,9 @@ public final class DiskPreparation {
   }
 
   /**
-   * Looks whether the disk may be overwritten, which may take seconds.
+   * Verifies that the disk may be overwritten, which may take several seconds.
    *
-   * @param force also if it holds something
+   * @param force whether to accept a disk that contains data
    */
   public void check(BlockDevice device, boolean force) throws IOException {
     checkFree(device, force);
@@ -123,7 +124,10 @@ public final class DiskPreparation {
     }
   }
 
-  /** Left by a node that died while it added the disk. */
+  /**
+   * Returns whether the disk carries an announcement for this array, left by a node that died while
+   * it was adding the disk.
+   */
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
         && Superblocks.isAnnouncement(s)
@@ -131,17 +135,18 @@ public final class DiskPreparation {
   }
 
   /**
-   * Writes what has to be there before the disk joins. No other node may change the array
-   * meanwhile: it may want to add the same disk.
+   * Writes the metadata that must be present before the disk joins. No other node may change the
+   * array in the meantime, because that node might try to add the same disk.
    *
-   * @param force also if the disk holds something
+   * @param force whether to accept a disk that contains data
    */
   public IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
     MemberSet set = members.current();
     checkFree(device, force);
     Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
-    if (force) { // Linux would go by an older superblock at its end, which no data may reach
+    if (force) { // Linux would use an older superblock at the end of the disk, which the array's
+                 // data might never overwrite.
       LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
     boolean logged =
@@ -164,7 +169,8 @@ public final class DiskPreparation {
             .build();
     Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
     expected.add(device, member.uuid());
-    if (cluster.isShared()) { // every node writes its slot when it begins to receive
+    if (cluster
+        .isShared()) { // Each node writes its own slot when the disk starts to receive writes.
       return IncomingDisk.show(member, isAnnouncement(device));
     }
     writeSlots(member);
@@ -178,7 +184,7 @@ public final class DiskPreparation {
     return IncomingDisk.hidden(member);
   }
 
-  /** Refuses a disk that is too small, or has too large sectors. */
+  /** Rejects a disk that is too small or whose sectors are too large. */
   public void checkRoom(BlockDevice device) throws ArrayException {
     long _ = checkRoom(device, members.current().superblock().dataOffset());
   }
@@ -208,7 +214,10 @@ public final class DiskPreparation {
         device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
   }
 
-  /** Of a sector that is written in part, one node would bring back what another has changed. */
+  /**
+   * Rejects a disk whose sectors clients could write partially. With a partial sector write, one
+   * node could restore old data over another node's change.
+   */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
     if (sector > unit.bytes() && block >= sector) {
@@ -228,13 +237,18 @@ public final class DiskPreparation {
     }
   }
 
-  /** Whether all members can be written in sectors of this size, as they are from then on. */
+  /**
+   * Verifies that all members can be written in sectors of the given size, as they will be once the
+   * disk has joined.
+   */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
     MemberSet set = members.current();
     if (set.superblock().bitmapOffset() % step != 0) {
       throw ArrayException.failed(
-          "%s has sectors of %d bytes, and the array's bitmap begins inside one; mirrorctl grow %s --bitmap none lets go of it, and --bitmap internal makes it in a better place"
+          ("%s has sectors of %d bytes, and the array's bitmap begins inside one;"
+                  + " mirrorctl grow %s --bitmap none removes the bitmap, and --bitmap internal"
+                  + " recreates it at an aligned position")
               .formatted(device.name(), sector, name));
     }
     long size = set.sizeSectors();
@@ -260,9 +274,10 @@ public final class DiskPreparation {
   }
 
   /**
-   * A disk that comes back with its old superblock.
+   * Prepares a disk that returns with its old superblock.
    *
-   * @param attached the faulty member it is, if the array still has it
+   * @param attached the faulty member that corresponds to the disk, if it is still attached to the
+   *     array
    * @param byBitmap whether the bitmap covers the writes that the disk has missed
    */
   Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
@@ -281,7 +296,9 @@ public final class DiskPreparation {
     if (byBitmap) {
       adoptBits(candidate);
     }
-    if (!cluster.isShared()) { // else each node writes its own when the change is made
+    if (!cluster
+        .isShared()) { // In a shared array, each node writes its own slot when the change is
+                       // applied.
       if (!byBitmap) {
         lacksAll(candidate);
       }
@@ -291,7 +308,10 @@ public final class DiskPreparation {
     return found;
   }
 
-  /** The bitmap lies where the others have it, also if this disk was away when it was made. */
+  /**
+   * Places the disk's bitmap at the same offset as on the other members, even if the disk was
+   * offline when the bitmap was created.
+   */
   private void placeBitmap(Member found, MemberSet set) throws ArrayException {
     if (kind == BitmapKind.NONE) {
       return;
@@ -313,10 +333,10 @@ public final class DiskPreparation {
   }
 
   /**
-   * Whether every change since this disk dropped out still has its bit, and the disk held
-   * everything before.
+   * Returns whether the disk was in sync when it dropped out and the bitmap still has a bit for
+   * every change since then.
    *
-   * @param traces with which it comes back
+   * @param traces the traces that the disk had when it returned
    */
   public boolean isKnownToBitmap(Candidate candidate, Traces traces) throws IOException {
     Superblock left = candidate.superblock();
@@ -355,19 +375,20 @@ public final class DiskPreparation {
         && own
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
-        && traces.isCoveredNow( // it may be an older state of the disk that dropped out
+        && traces.isCoveredNow( // The disk may be an older snapshot of the one that dropped out.
             candidate, Candidate.read(members.current().inSync().getFirst().member().device()));
   }
 
-  /** The highest events at which any node has cleared a bit. */
+  /** Returns the highest event count at which any node has cleared a bit. */
   private long eventsCleared() throws IOException {
     long own = bitmap.header().eventsCleared();
     return cluster.isShared() ? Math.max(own, storage.eventsClearedByOthers()) : own;
   }
 
   /**
-   * Lets the disk say that it has to be filled, before its slots are written: if it does not come
-   * back after all, they do not show any more that it is an older state of itself.
+   * Records in the disk's superblock that it needs a full rebuild. This must happen before its
+   * slots are written, because afterwards the slots no longer reveal that the disk is an older
+   * snapshot, which matters if the re-add does not complete.
    */
   static void lacksAll(Candidate candidate) throws IOException {
     Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
@@ -375,7 +396,10 @@ public final class DiskPreparation {
         candidate.device(), own.with(Feature.RECOVERY_OFFSET).recoveryOffset(0).build());
   }
 
-  /** What this disk had in flight when it dropped out is copied over too. */
+  /**
+   * Merges the disk's bits into the bitmap, so that the writes that were in flight when it dropped
+   * out are also copied.
+   */
   private void adoptBits(Candidate candidate) throws IOException {
     List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
     try {
@@ -386,11 +410,11 @@ public final class DiskPreparation {
       }
       bitmap.rewriteAll();
     } finally {
-      syncGate.wake(); // the disk may not come back after all, and the chunks are needed
+      syncGate.wake(); // The chunks need a resync even if the re-add does not complete.
     }
   }
 
-  /** The vacant slots; this node's own is written before the member is activated. */
+  /** Writes the vacant slots. This node's own slot is written before the member is activated. */
   private void writeSlots(Member member) throws IOException {
     if (kind == BitmapKind.NONE) {
       return;
@@ -403,15 +427,16 @@ public final class DiskPreparation {
   }
 
   /**
-   * The disk's number may be another's by now.
+   * Verifies that the incoming disk still fits the array, and gives it a new device number if
+   * another disk has taken its number in the meantime.
    *
-   * @param set as it is while no other node changes it
+   * @param set the current set of members, which no other node may change during the call
    */
   public Member fit(IncomingDisk announced, MemberSet set) throws IOException {
     Member member = announced.member();
     long _ = checkRoom(member.device(), member.superblock().dataOffset());
     if (set.sizeSectors() != member.superblock().size()) {
-      throw ArrayException.failed("the array has got another size meanwhile; try again");
+      throw ArrayException.failed("the size of the array has changed in the meantime; try again");
     }
     announced.check();
     if (set.withNumber(member.devNumber()).isPresent()) {
@@ -420,7 +445,10 @@ public final class DiskPreparation {
     return member;
   }
 
-  /** Not that of a member, and, while others are free, not that of a member that may come back. */
+  /**
+   * Returns a device number that no member uses. The number of a member that may return is used
+   * only if no other number is free.
+   */
   private static int freeNumber(MemberSet set) {
     Superblock any = set.superblock();
     int lowest = -1;

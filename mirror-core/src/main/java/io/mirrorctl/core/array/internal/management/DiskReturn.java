@@ -22,7 +22,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicReference;
 
-/** Whether and how a disk comes back that was a member of the array before. */
+/** Decides whether and how a former member of the array can be re-added. */
 public final class DiskReturn {
   private final MemberChanges members;
   private final UUID uuid;
@@ -38,15 +38,18 @@ public final class DiskReturn {
   }
 
   /**
-   * The change by which a disk comes back. Whether the bitmap knows what the disk missed is asked
-   * when no other node can change the set any more: with its role vacant no bit is cleared.
+   * Returns the member change that re-adds a disk. Whether the bitmap covers the missed writes is
+   * decided once no other node can change the set, because no bit is cleared while the disk's role
+   * is vacant.
    *
-   * @param attached the faulty member that the disk is; null if the array let go of it
+   * @param attached the faulty member that corresponds to the disk, or null if the disk has been
+   *     removed from the array
    */
   public MemberChanges.Step step(Candidate candidate, Member attached, ReturnGuard guard)
       throws IOException {
     int role = checkReturn(candidate, attached);
-    Traces traces = Traces.read(List.of(candidate)); // which are written over here
+    // Read the traces first, because they are overwritten below.
+    Traces traces = Traces.read(List.of(candidate));
     boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
     guard.inspect(candidate, byBitmap);
     boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
@@ -82,11 +85,11 @@ public final class DiskReturn {
     };
   }
 
-  /** Refuses a disk that cannot come back; returns the role it would have. */
+  /** Rejects a disk that cannot be re-added, and otherwise returns the role that it would have. */
   public int checkReturn(Candidate candidate, Member attached) throws IOException {
     Optional<String> owner =
         candidate.laterOwner(
-            attached != null // and so was never out of the array's hands
+            attached != null // A disk that is still attached has never left the array's control.
                 ? List.of()
                 : members.current().inSync().stream().map(Leg::member).toList());
     if (owner.isPresent()) {
@@ -126,7 +129,10 @@ public final class DiskReturn {
         && now.deviceUuid().equals(before.deviceUuid());
   }
 
-  /** The wanted role if it is vacant, else the first that is; -1 if there is none. */
+  /**
+   * Returns the preferred role if it is vacant, otherwise the first vacant role, or -1 if no role
+   * is vacant.
+   */
   private static int vacantRole(MemberSet set, int wanted) {
     boolean[] taken = new boolean[set.raidDisks()];
     set.receiving().forEach(leg -> taken[leg.role()] = true);
@@ -141,7 +147,7 @@ public final class DiskReturn {
     return -1;
   }
 
-  /** What the disk says of itself if it was a member of this array. */
+  /** Returns the disk's metadata if the disk is a former member of this array. */
   public Optional<Candidate> formerMember(BlockDevice device) throws IOException {
     Candidate candidate;
     try {
@@ -154,10 +160,15 @@ public final class DiskReturn {
     return ours ? Optional.of(candidate) : Optional.empty();
   }
 
-  /** The same; refuses any other disk. */
+  /**
+   * Returns the disk's metadata like {@link #formerMember}, but throws an exception if the disk is
+   * not a former member.
+   */
   public Candidate checkFormerMember(BlockDevice device) throws IOException {
     Optional<Candidate> former = formerMember(device);
-    if (former.isEmpty()) { // its superblock may be gone, or describe more than the disk has
+    if (former
+        .isEmpty()) { // The superblock may be missing, or may describe more space than the disk
+                      // has.
       throw ArrayException.failed(
           "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
               .formatted(device.name(), ForeignData.find(device).orElse("no data")));

@@ -12,9 +12,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * A disk on its way into an array that was no member before. While it is announced to other nodes
- * it carries a superblock that lists no member, so that they recognize the disk when they see it;
- * what was there before comes back if the disk does not become a member.
+ * A new disk that is being added to an array. While it is announced to other nodes, it carries a
+ * superblock that lists no members, so that those nodes can recognize it. The previous content of
+ * that block is restored if the disk does not become a member.
  */
 public final class IncomingDisk {
   private final Member member;
@@ -25,15 +25,19 @@ public final class IncomingDisk {
     this.before = before;
   }
 
-  /** No other node has to find it. */
+  /**
+   * Returns an incoming disk that no other node has to find, and that therefore needs no
+   * announcement.
+   */
   static IncomingDisk hidden(Member member) {
     return new IncomingDisk(member, new byte[0]);
   }
 
   /**
-   * Shows it to other nodes.
+   * Writes the announcement by which other nodes find the disk.
    *
-   * @param again whether it bears an announcement that a dead node left, which is not to come back
+   * @param again whether the disk carries an announcement from a dead node, which must not be
+   *     restored later
    */
   static IncomingDisk show(Member member, boolean again) throws IOException {
     byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
@@ -47,7 +51,7 @@ public final class IncomingDisk {
     return member;
   }
 
-  /** Changes the number, also on the disk if it is shown there. */
+  /** Changes the device number, and updates the announcement if there is one. */
   void number(int next) throws IOException {
     member.superblock(member.superblock().toBuilder().devNumber(next).build());
     if (isShown()) {
@@ -55,7 +59,7 @@ public final class IncomingDisk {
     }
   }
 
-  /** Refuses a disk that another program has written meanwhile. */
+  /** Rejects the disk if another program has overwritten the announcement. */
   void check() throws IOException {
     if (isShown() && !isThere()) {
       throw ArrayException.failed(
@@ -63,7 +67,10 @@ public final class IncomingDisk {
     }
   }
 
-  /** Brings back what was there, unless another program has written there since. */
+  /**
+   * Restores the block that the announcement replaced, unless another program has overwritten it
+   * since.
+   */
   public void takeBack() throws IOException {
     if (isShown() && isThere()) {
       member.device().write(place(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);

@@ -23,13 +23,18 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * What another node is about to do to the set of members: incoming disks, open here and not in the
- * set yet, numbers of members that are to leave, and where the array is to end. Threading: any
- * thread.
+ * The local state for a change that another node is about to make to the set of members. It
+ * consists of the incoming disks that are open on this node but not yet in the set, the numbers of
+ * the members that are to be removed, and the new end of the array.
+ *
+ * <p>Threading: may be used from any thread.
  */
 public final class ProposedChange {
 
-  /** Shorter than other nodes wait for an answer. */
+  /**
+   * The time to wait for writes beyond the new end. It is shorter than the time that other nodes
+   * wait for a response.
+   */
   private static final long WRITES_END_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   private final DiskWatch watch;
@@ -37,7 +42,7 @@ public final class ProposedChange {
   private final List<Member> incoming = new ArrayList<>();
   private final Set<Integer> leaving = new HashSet<>();
 
-  /** Blocks writes past the end that the array is about to get. */
+  /** The range lock that blocks writes beyond the array's new end. */
   private Optional<RangeLock.Hold> cut = Optional.empty();
 
   private boolean closed;
@@ -48,11 +53,11 @@ public final class ProposedChange {
   }
 
   /**
-   * Takes a disk that is to become a member of the array.
+   * Takes ownership of a disk that is to become a member of the array.
    *
-   * @param unit bytes of the array's smallest request
-   * @throws IOException if it is another disk, does not fit, or cannot be read; it is still the
-   *     caller's then
+   * @param unit the size in bytes of the array's smallest request
+   * @throws IOException if the disk is not the announced one, does not fit, or cannot be read. The
+   *     caller then still owns the disk
    */
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
@@ -77,7 +82,9 @@ public final class ProposedChange {
       if (closed) {
         throw ArrayException.failed("the array is closed");
       }
-      for (Member other : List.copyOf(incoming)) { // announced before, and never made a member
+      for (Member other :
+          List.copyOf(
+              incoming)) { // Drop disks that were announced earlier but never became members.
         if (other.devNumber() == number || other.uuid().equals(device)) {
           incoming.remove(other);
           left.add(other);
@@ -88,7 +95,10 @@ public final class ProposedChange {
     close(left);
   }
 
-  /** Whether this disk was attached with this number, and is in no set yet. */
+  /**
+   * Returns whether the disk has been attached with the given number and is not yet in the set of
+   * members.
+   */
   public synchronized boolean has(int number, UUID device) {
     return incoming.stream()
         .anyMatch(member -> member.devNumber() == number && member.uuid().equals(device));
@@ -107,9 +117,9 @@ public final class ProposedChange {
   }
 
   /**
-   * The array is about to end where this range begins.
+   * Blocks writes to the range beyond the array's new end.
    *
-   * @throws IOException if writes there do not end soon
+   * @throws IOException if the writes in flight in that range do not complete in time
    */
   public void cut(RangeLock ranges, SectorRange behind) throws IOException {
     release();
@@ -138,7 +148,9 @@ public final class ProposedChange {
     held.ifPresent(RangeLock.Hold::close);
   }
 
-  /** The change is made: disks that it did not take in are let go. */
+  /**
+   * Called when the change has been applied. Closes the incoming disks that did not become members.
+   */
   public void made(MemberSet set) {
     List<Member> left;
     synchronized (this) {
@@ -149,7 +161,7 @@ public final class ProposedChange {
     release();
   }
 
-  /** The change will not be made. */
+  /** Discards the change, which will not be applied. */
   public void withdrawn() {
     List<Member> left;
     synchronized (this) {
@@ -159,7 +171,7 @@ public final class ProposedChange {
     release();
   }
 
-  /** The array is closed: no disk is taken any more. */
+  /** Discards the change and rejects further disks. Called when the array is closed. */
   public void close() {
     synchronized (this) {
       closed = true;
@@ -167,7 +179,10 @@ public final class ProposedChange {
     withdrawn();
   }
 
-  /** Lock held. */
+  /**
+   * Clears the pending state and returns the incoming disks. The caller must hold this object's
+   * lock.
+   */
   private List<Member> drop() {
     List<Member> left = List.copyOf(incoming);
     incoming.clear();

@@ -27,9 +27,9 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 
 /**
- * Gives an array another size. The bitmap of this node covers at least what the superblocks record
- * at every moment: it grows before them and shrinks after them. So a crash leaves the old size or
- * the new one, with every bit that is needed. Nothing is copied meanwhile, on no node.
+ * Changes the size of an array. This node's bitmap always covers at least the size that the
+ * superblocks record: it grows before them and shrinks after them. A crash therefore leaves either
+ * the old or the new size, with every bit that is needed. No node copies data during a resize.
  */
 public final class Resizing {
   private static final System.Logger LOG = System.getLogger(Resizing.class.getName());
@@ -77,12 +77,12 @@ public final class Resizing {
     this.redo = redo;
   }
 
-  /** See {@link Members#largestSize}. */
+  /** Implements {@link Members#largestSize}. */
   public long largest() throws IOException {
     return wholeUnits(checksums.largestArray(smallest().sectors()));
   }
 
-  /** A disk, and how much of an array it has room for. */
+  /** A disk and the number of array sectors for which it has room. */
   private record Room(Leg leg, long sectors) {}
 
   private Room smallest() throws IOException {
@@ -102,7 +102,7 @@ public final class Resizing {
     return sectors / step * step;
   }
 
-  /** See {@link Members#growSize}. */
+  /** Implements {@link Members#growSize}. */
   public void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
     access.checkWritable();
     if (checksums.kept().isEmpty() || sectors > members.current().sizeSectors()) {
@@ -125,7 +125,10 @@ public final class Resizing {
     });
   }
 
-  /** Refuses a size that the array cannot have; returns what its bitmap would be like. */
+  /**
+   * Rejects a size that the array cannot have, and otherwise returns the bitmap geometry for that
+   * size.
+   */
   public BitmapGeometry check(MemberSet set, long sectors, boolean force) throws IOException {
     Room smallest = smallest();
     long largest = wholeUnits(checksums.largestArray(smallest.sectors()));
@@ -142,7 +145,7 @@ public final class Resizing {
                   size(sectors * SectorRange.SECTOR_BYTES)));
     }
     if (sectors < (checksums.kept().isEmpty() ? 1 : LEAST_WITH_CHECKSUMS)) {
-      throw ArrayException.failed("a size of %d sectors".formatted(sectors));
+      throw ArrayException.failed("a size of %d sectors is too small".formatted(sectors));
     }
     BitmapGeometry next = new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
     checkBitmapFits(set, next);
@@ -153,9 +156,9 @@ public final class Resizing {
   private String wayOut(Leg smallest, long largest) {
     String disk = smallest.member().disk();
     return smallest.state() instanceof MemberState.Spare
-        ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s lets go of it"
+        ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s removes it"
             .formatted(disk, largest, access.name())
-        : "%1$s has room for %2$d; mirrorctl replace %3$s %1$s --with DISK puts a larger one in its place"
+        : "%1$s has room for %2$d; mirrorctl replace %3$s %1$s --with DISK replaces it with a larger disk"
             .formatted(disk, largest, access.name());
   }
 
@@ -183,7 +186,10 @@ public final class Resizing {
     }
   }
 
-  /** How to give the bitmap the smallest chunks with which it needs no more room than now. */
+  /**
+   * Returns advice on switching to the smallest chunk size with which the bitmap needs no more
+   * space than it does now.
+   */
   private String largerChunks(BitmapGeometry next) {
     long now = members.current().sizeSectors();
     long chunk = next.chunkBytes();
@@ -194,10 +200,10 @@ public final class Resizing {
     } while (!larger.isSupported()
         || larger.strideBytes() > new BitmapGeometry(now, chunk).strideBytes());
     if (chunk > MemberLayout.MAX_CHUNK_BYTES) {
-      return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none does without"
+      return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none removes the bitmap"
           .formatted(access.name());
     }
-    return "give it larger chunks before (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
+    return "increase its chunk size first (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
         .formatted(
             size(next.chunkBytes()),
             access.name(),
@@ -224,8 +230,8 @@ public final class Resizing {
   }
 
   /**
-   * If that is not possible the array is being stopped, and the next node that assembles it goes by
-   * this.
+   * Restores the bitmap to the size of the array after a failed grow. If that fails too, the array
+   * is being stopped, and the next node that assembles it uses the size in the superblocks.
    */
   private void takeBack() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -233,11 +239,15 @@ public final class Resizing {
       bitmap.resize(now, true);
       storage.geometry(now);
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "the bitmap keeps another size than the array: {0}", e.getMessage());
+      LOG.log(
+          Level.WARNING, "cannot restore the bitmap to the size of the array: {0}", e.getMessage());
     }
   }
 
-  /** No write is in flight past the new end, and none that waits gets there any more. */
+  /**
+   * Shrinks the array while no write is in flight beyond the new end. Writes that are waiting can
+   * no longer reach that range.
+   */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
       change(set, next);
@@ -246,7 +256,10 @@ public final class Resizing {
     }
   }
 
-  /** What a dead node had begun may have been brought to its end meanwhile. */
+  /**
+   * Records the new size in the superblocks. The state is checked again, because a change that a
+   * dead node had started may have been completed in the meantime.
+   */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
     members.change(now -> {
@@ -258,7 +271,7 @@ public final class Resizing {
           && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
         throw ArrayException.failed("another node has changed the checksums meanwhile; try again");
       }
-      redo.checkNone(); // again, as it may have been taken meanwhile
+      redo.checkNone(); // Check again, because a redo area may have been reserved in the meantime.
       return now.withSize(sectors);
     });
   }

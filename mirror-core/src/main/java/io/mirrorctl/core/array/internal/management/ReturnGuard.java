@@ -3,7 +3,10 @@ package io.mirrorctl.core.array.internal.management;
 import io.mirrorctl.core.array.internal.member.Candidate;
 import java.io.IOException;
 
-/** Additional checks for a re-add that no operator has requested. They refuse by throwing. */
+/**
+ * Additional checks for a re-add that no operator has requested. A check rejects the re-add by
+ * throwing an exception.
+ */
 public interface ReturnGuard {
   ReturnGuard NONE = new ReturnGuard() {};
 

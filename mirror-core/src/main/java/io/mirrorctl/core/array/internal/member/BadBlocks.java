@@ -6,24 +6,27 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Sectors of one member that hold no good data although the member is in sync. They are read from
- * other members.
+ * The bad-block log of one member in memory: the sectors for which the member has no valid data
+ * although it is in sync. These sectors are read from other members.
  *
- * <p>On an array that is not clustered the log is that of Linux. A member that is filled has there
- * what no other one could read, and a write over it makes it good. One that cannot take a write is
- * failed.
+ * <p>On an array that is not clustered, the log works as in Linux md. A member that is rebuilt logs
+ * the sectors that no other member could read, and a write to those sectors removes them from the
+ * log. A member that cannot complete a write is failed.
  *
- * <p>On a clustered array the log has those sectors too, and places that its member cannot write;
- * see {@link io.mirrorctl.core.format.BadBlockPlaces} for which members have one. It changes with
- * the set of members, while I/O is held on all nodes, and only then. A write over a logged place
- * takes it out by such a change before it is acknowledged. But as in Linux, a node that has seen
- * the member refuse a write leaves logged places out, until a repair has mended them. A write is
- * done when each of its sectors is on some member in sync.
+ * <p>On a clustered array, the log also lists the sectors that the member cannot write; see {@link
+ * io.mirrorctl.core.format.BadBlockPlaces} for which members have a log. The log changes only as
+ * part of a membership change, while I/O is paused on all nodes. A write to logged sectors removes
+ * them through such a change before the write is acknowledged. However, as in Linux, a node that
+ * has seen a write error on the member skips the logged sectors until a repair has fixed them. A
+ * write succeeds when each of its sectors is on at least one in-sync member.
  *
- * <p>Units: sectors of the member device, data_offset included. Threading: any thread.
+ * <p>Units: sectors of the member device, including data_offset. Threading: any thread.
  */
 public final class BadBlocks {
-  /** Sectors are found bad, and mended, in pieces of this many bytes: good ones are left alone. */
+  /**
+   * The granularity in bytes at which bad sectors are detected and repaired, so that good sectors
+   * nearby are not affected.
+   */
   public static final int PIECE_BYTES = 4096;
 
   public static final long PIECE_SECTORS = PIECE_BYTES / SectorRange.SECTOR_BYTES;
@@ -31,13 +34,19 @@ public final class BadBlocks {
   private final AtomicReference<BadBlockLog> log;
   private volatile BadBlockLog onDisk;
 
-  /** The last one that there was room for, and all of {@link #log}. */
+  /**
+   * The most recent log that fitted into the space on disk. It includes all sectors in {@link
+   * #log}.
+   */
   private volatile BadBlockLog fitting;
 
-  /** What all nodes have gone by since the last change of the members. */
+  /** The log that all nodes have used since the last membership change. */
   private volatile BadBlockLog agreed;
 
-  /** Good again, by a write or repair that other nodes have not heard of. */
+  /**
+   * The sectors that a write or repair has made valid again, but that other nodes still consider
+   * bad.
+   */
   private final AtomicReference<BadBlockLog> repaired = new AtomicReference<>(BadBlockLog.EMPTY);
 
   public BadBlocks(BadBlockLog onDisk) {
@@ -55,12 +64,15 @@ public final class BadBlocks {
     return log.get().overlaps(range);
   }
 
-  /** As the log on disk has it, which a restart goes by. */
+  /**
+   * Returns whether the range overlaps the log on disk, which is the log that applies after a
+   * restart.
+   */
   boolean overlapStored(SectorRange range) {
     return onDisk.overlaps(range);
   }
 
-  /** The range was written: its sectors are good again. */
+  /** Removes a range from the log because it has been written successfully. */
   public void written(SectorRange range) {
     if (overlap(range)) {
       log.updateAndGet(current -> current.without(range));
@@ -71,7 +83,10 @@ public final class BadBlocks {
     return log.get();
   }
 
-  /** What the log on disk says, which is more if some were written since. */
+  /**
+   * Returns the log on disk, which may still list sectors that have been rewritten since it was
+   * stored.
+   */
   public BadBlockLog onDisk() {
     return onDisk;
   }
@@ -80,7 +95,7 @@ public final class BadBlocks {
     onDisk = written;
   }
 
-  /** Another node has made a change, and this is what it left. */
+  /** Adopts the log that another node wrote during a membership change. */
   public void follow(BadBlockLog read) {
     onDisk = read;
     fitting = read;
@@ -88,10 +103,11 @@ public final class BadBlocks {
   }
 
   /**
-   * A change of the members begins, or begins again: the log is as it was agreed, without what a
-   * repair has made good.
+   * Resets the log at the start or restart of a membership change, to the agreed log without the
+   * repaired sectors.
    *
-   * @param own of the member; its log may have no room for two ranges in place of one
+   * @param own the member's superblock; the repaired sectors stay in the log if removing them would
+   *     split ranges beyond its capacity
    */
   public void begin(Superblock own) {
     BadBlockLog rest = agreed.without(repaired.get());
@@ -100,12 +116,15 @@ public final class BadBlocks {
     fitting = next;
   }
 
-  /** With the change that has begun these are bad too. */
+  /** Adds sectors to the log as part of the membership change in progress. */
   void add(BadBlockLog bad) {
     fitting = log.updateAndGet(current -> current.with(bad));
   }
 
-  /** The same at any time; false, and nothing is added, if the member's log has no room for it. */
+  /**
+   * Adds sectors to the log at any time. Returns false, and adds nothing, if the member's log has
+   * no space for them.
+   */
   public synchronized boolean addIfFits(BadBlockLog bad, Superblock own) {
     BadBlockLog after =
         log.updateAndGet(current -> {
@@ -118,14 +137,14 @@ public final class BadBlocks {
     return bad.without(after).isEmpty();
   }
 
-  /** Whether the log on disk may call bad what is good now. */
+  /** Returns whether the log on disk may list sectors that are now valid. */
   boolean isOutdated() {
     return !onDisk.isEmpty() && !onDisk.equals(log.get());
   }
 
   /**
-   * What the log on disk is to say: if a write in the middle of a range has made two of it, and
-   * there is no room for both, still that range.
+   * Returns the log to write to disk. If a write has split a range in two and there is no space for
+   * both parts, the result still contains the whole range.
    */
   public synchronized BadBlockLog toStore(Superblock own) {
     BadBlockLog now = log.get();
@@ -135,19 +154,24 @@ public final class BadBlocks {
     return fitting;
   }
 
-  /** The change is made; answers whether it made the log another one. */
+  /**
+   * Commits the log at the end of a membership change, and returns whether the change modified it.
+   */
   public boolean settle() {
     BadBlockLog before = agreed;
     agreed = log.get();
     return !agreed.equals(before);
   }
 
-  /** Changes of the members take these out; no write comes there meanwhile. */
+  /**
+   * Records repaired sectors, which subsequent membership changes remove from the log. No write may
+   * reach these sectors in the meantime.
+   */
   public void repaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.with(good));
   }
 
-  /** From now on writes may come there again, and fail. */
+  /** Stops treating the sectors as repaired, because writes may now reach them again and fail. */
   public void forgetRepaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.without(good));
   }

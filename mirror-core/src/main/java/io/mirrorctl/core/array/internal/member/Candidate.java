@@ -18,24 +18,25 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A disk that may become a member of an array being assembled.
+ * A disk that may become a member of an array that is being assembled.
  *
- * @param device open
- * @param metadata all that its head says
- * @param superblock the valid superblock in it
+ * @param device the open device
+ * @param metadata the metadata read from the start of the disk
+ * @param superblock the valid superblock in that metadata
  */
 public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
   private static final String UNNAMED = "an MBR partition table with data that no other member has";
 
-  /** Reads a disk's head; refuses a disk that cannot be a member. */
+  /** Reads the metadata of a disk, and rejects a disk that cannot be a member. */
   public static Candidate read(BlockDevice device) throws IOException {
     return of(device, MemberMetadata.read(device));
   }
 
   /**
-   * The same of a disk whose head was read.
+   * Creates a candidate from metadata that has already been read, and rejects a disk that cannot be
+   * a member.
    *
-   * @param metadata all that its head says
+   * @param metadata the metadata read from the start of the disk
    */
   public static Candidate of(BlockDevice device, MemberMetadata metadata) throws ArrayException {
     return switch (metadata.superblock()) {
@@ -56,10 +57,10 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
   }
 
   /**
-   * The same of a disk for an array that is being assembled; refuses one that somebody else may
-   * have taken since it was a member.
+   * Reads a disk for an array that is being assembled, like {@link #read}. Also rejects a disk that
+   * may have been reused for other data since it was a member.
    *
-   * @param force take it all the same
+   * @param force whether to accept such a disk anyway
    */
   public static Candidate admit(BlockDevice device, boolean force) throws IOException {
     Candidate candidate = read(device);
@@ -71,7 +72,7 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
     return candidate;
   }
 
-  /** Refuses the disk because of what somebody else may have put there. */
+  /** Returns the exception that rejects the disk because it may contain foreign data. */
   private ArrayException taken(String what) {
     return ArrayException.refused(
             ("%s has %s, which may be newer than its md superblock; omit this disk to keep"
@@ -87,7 +88,9 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
         .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
-  /** Refuses the disk if it has a partition with data that none of its fellows has. */
+  /**
+   * Rejects the disk if it has a partition with data that no other current member of the array has.
+   */
   public void compareWith(List<Candidate> all) throws IOException {
     if (UnnamedData.isForeign(copy(), fellows(all))) {
       throw taken(UNNAMED);
@@ -95,9 +98,9 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
   }
 
   /**
-   * Evidence, for people, that another owner may have taken the disk since the array released it.
+   * Returns human-readable evidence that the disk may have been reused since the array released it.
    *
-   * @param inSync members of the array as it is now
+   * @param inSync the array's current in-sync members
    */
   public Optional<String> laterOwner(List<Member> inSync) throws IOException {
     Optional<String> owner = LaterOwner.find(device, metadata);
@@ -108,7 +111,10 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
     return owner.isEmpty() && UnnamedData.isForeign(copy(), others) ? Optional.of(UNNAMED) : owner;
   }
 
-  /** Whether it has such a partition, also if what is there has a name. */
+  /**
+   * Returns whether the disk has a partition with data that no other current member has, even if
+   * that data has a recognized signature.
+   */
   public boolean isTaken(List<Candidate> all) throws IOException {
     return UnnamedData.isAnyForeign(copy(), fellows(all));
   }
@@ -129,21 +135,24 @@ public record Candidate(BlockDevice device, MemberMetadata metadata, Superblock 
         && Math.abs(other.superblock.events() - superblock.events()) <= 1;
   }
 
-  /** Erases the signs of a later owner that may have taken the disk since it was a member. */
+  /**
+   * Erases the signatures of foreign data that may have been written since the disk was a member.
+   */
   public void eraseLaterOwner() throws IOException {
     if (LaterOwner.find(device, metadata).isPresent() || UnnamedData.isOn(copy())) {
       LaterOwner.erase(device, metadata);
     }
   }
 
-  /** The sectors of the device that hold no good data. */
+  /** Returns the sectors of the device that hold no valid data. */
   public BadBlockLog badBlocks() throws ArrayException {
     return switch (metadata.badBlockLog()) {
       case BadBlockLogRead.Valid valid -> valid.log();
       case BadBlockLogRead.Absent _ -> BadBlockLog.EMPTY;
       case BadBlockLogRead.Corrupt corrupt ->
           throw ArrayException.failed(
-              "%s: its bad-block log is corrupt (%s is %s), so any of its sectors may be bad; leave the disk out and add it again"
+              ("%s: its bad-block log is corrupt (%s is %s), so any of its sectors may"
+                      + " be bad; assemble the array without this disk and add it again")
                   .formatted(disk(), corrupt.field(), corrupt.found()));
     };
   }

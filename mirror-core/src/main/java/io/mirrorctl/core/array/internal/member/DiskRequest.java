@@ -21,28 +21,30 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One request to a disk: {@link #submit} sends it, {@link #carryOut} sends it and waits. It joins a
- * batch if the disk can begin it without waiting, and else runs on a thread of {@link Env#io}.
+ * One request to a disk. {@link #submit} sends the request, and {@link #carryOut} sends it and
+ * waits. The request joins a batch if the disk can start it without blocking, and otherwise runs on
+ * a thread of {@link Env#io}.
  *
- * <p>It is over for its caller when the disk has answered, or when it is {@linkplain #leave left}.
- * A request that was left may still use its buffer, so it works on a copy of the caller's. Where
- * there is no memory for a copy, it is <em>bound</em> to its caller, and cannot be left.
+ * <p>For the caller, the request ends when the disk completes it or when it is {@linkplain #leave
+ * abandoned}. An abandoned request may still access its buffer, so a request uses a copy of the
+ * caller's buffer. If there is no memory for a copy, the request is <em>bound</em> to its caller
+ * and cannot be abandoned.
  */
 public abstract class DiskRequest extends HangDetector.Sent implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
 
-  /** After so long a thread is asked for again. */
+  /** The delay before retrying when no thread could be started. */
   private static final long NO_THREAD_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
-  /** The time after which a request is late, for a caller that has no other way. */
+  /** The lateness threshold for a request whose caller has no alternative to waiting. */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
-  /** Hears once how a request has ended, on a thread that must not block. */
+  /** A callback that is invoked once when a request ends, on a thread that must not block. */
   public interface End {
     /**
-     * The request is over.
+     * Reports that the request has ended.
      *
-     * @param failure null if it was done
+     * @param failure the failure, or null if the request succeeded
      */
     void ended(@Nullable Throwable failure);
   }
@@ -52,7 +54,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   private Runnable over = () -> {};
   private @Nullable Throwable failure;
 
-  /** Nobody waited for the answer. */
+  /** Whether the request was abandoned before it completed. */
   private volatile boolean left;
 
   private DiskRequest(MemberDevice disk, boolean change, long late, boolean isBound) {
@@ -61,27 +63,32 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     this.isBound = isBound;
   }
 
-  /** Does it on the calling thread. */
+  /** Executes the request on the calling thread. */
   abstract void call() throws IOException;
 
-  /** Adds it to the batch, if the disk can begin it without waiting. */
+  /**
+   * Adds the request to the batch if the disk can start it without blocking, and returns whether it
+   * was added.
+   */
   boolean start(Batch batch) {
     return false;
   }
 
-  /** It was done in time: its caller gets the result. */
+  /**
+   * Delivers the result to the caller. Called only if the request succeeded and was not abandoned.
+   */
   void deliver() {}
 
-  /** The disk does not use the buffer any more. */
+  /** Releases the buffer after the disk has stopped using it. */
   void release() {}
 
   /**
-   * Sends it with the next {@link Batch#submit} at the latest. It never refuses: a disk that was
-   * given up ends it with a failure.
+   * Sends the request, at the latest with the next {@link Batch#submit}. This method never rejects
+   * a request; if the disk has been abandoned, the request ends with a failure.
    *
-   * @param batch null if the caller has none, and waits
-   * @param waits whether the caller is going to wait for the end: then it does the request itself
-   *     if there is no thread
+   * @param batch the caller's batch, or null if the caller has none and waits
+   * @param waits whether the caller will wait for completion; if so, the caller executes the
+   *     request itself when no thread is available
    */
   public final void submit(@Nullable Batch batch, boolean waits, End end) {
     over = () -> end.ended(finish());
@@ -89,9 +96,9 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   }
 
   /**
-   * Sends it, and returns when it is done.
+   * Sends the request and waits until it ends.
    *
-   * @param batch empty, of the calling thread; or null
+   * @param batch an empty batch that belongs to the calling thread, or null
    */
   final void carryOut(@Nullable Batch batch) throws IOException {
     if (Thread.currentThread().isInterrupted()) {
@@ -105,7 +112,8 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
       batch.submitAndTell();
     }
     Uninterruptibles.awaitUninterruptibly(ended);
-    IoTask.rethrow(finish()); // here, as the caller's buffer may be confined to its thread
+    // This runs here because the caller's buffer may be confined to its thread.
+    IoTask.rethrow(finish());
   }
 
   private @Nullable Throwable finish() {
@@ -123,7 +131,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     run(this::callIfAwaited);
   }
 
-  /** Whatever still has to be sent is not, if nobody waits: it would be late from the start. */
+  /**
+   * Executes the request unless it has been abandoned, in which case sending it would only create a
+   * late request.
+   */
   private void callIfAwaited() throws IOException {
     if (!left) {
       call();
@@ -140,7 +151,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     ended(disk.answered(this), thrown);
   }
 
-  /** Has a thread do it, as soon as there is one. */
+  /** Executes the request on an I/O thread as soon as one is available. */
   final void toThread() {
     onThread(this::callIfAwaited);
   }
@@ -158,7 +169,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
               threads.decrementAndGet();
             }
           });
-    } catch (OutOfMemoryError noThread) { // the disk is well: others' threads will be free soon
+    } catch (
+        OutOfMemoryError
+            noThread) { // The disk is not at fault, and other requests will free their threads
+                        // soon.
       threads.decrementAndGet();
       Future<?> _ =
           env.timer().schedule(() -> onThread(task), NO_THREAD_NANOS, TimeUnit.NANOSECONDS);
@@ -170,9 +184,9 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   }
 
   /**
-   * The disk has nothing to do with it any more.
+   * Ends the request after the disk has finished with it.
    *
-   * @param awaited false if it was left before
+   * @param awaited false if the request was abandoned earlier
    */
   final void ended(boolean awaited, @Nullable Throwable thrown) {
     if (awaited) {
@@ -184,7 +198,9 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** The caller goes on without an answer, if it still waits. */
+  /**
+   * Abandons the request, so that a caller that is still waiting continues with the given failure.
+   */
   final void leave(IOException why) {
     if (!isBound && disk.left(this)) {
       left = true;
@@ -193,7 +209,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** The request as the disk sees it in a batch: not begun if nobody waits for it any more. */
+  /**
+   * The transfer that represents this request in a batch. It is not started if the request has been
+   * abandoned.
+   */
   private final class Started extends Transfer.Passed {
     private static final Transfer READ = Transfer.read(_ -> {});
     private static final Transfer WRITE = Transfer.write(false, _ -> {});
@@ -230,7 +249,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** Fills a buffer from its position, which stays, to its limit. */
+  /** A read that fills a buffer from its position to its limit, without changing the position. */
   static final class Read extends DiskRequest {
     private final long offset;
     private final ByteBuffer into;
@@ -238,8 +257,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     private final long begun;
 
     /**
-     * @param copy from the shared pool; null if there is no memory
-     * @param late after so many nanoseconds it ends with a {@link LateException}
+     * Creates a read request.
+     *
+     * @param copy a buffer from the shared pool, or null if there is no memory for one
+     * @param late the time in nanoseconds after which the read ends with a {@link LateException}
      */
     Read(MemberDevice disk, long offset, ByteBuffer into, @Nullable ByteBuffer copy, long late) {
       super(disk, false, late, copy == null);
@@ -275,7 +296,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** Writes bytes that requests to other members may read, too. */
+  /** A write whose buffer may be shared with requests to other members. */
   static final class Write extends DiskRequest {
     private final long offset;
     private final SentBytes bytes;
@@ -284,8 +305,12 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     private final Runnable done;
 
     /**
-     * @param copy {@linkplain SentBytes#take taken} for it; null if there is no memory
-     * @param done called if it was done in time, before its caller hears of that
+     * Creates a write request.
+     *
+     * @param copy the buffer {@linkplain SentBytes#take acquired} for this request, or null if
+     *     there is no memory for one
+     * @param done called before the caller is notified, if the write succeeded and was not
+     *     abandoned
      */
     Write(
         MemberDevice disk,
@@ -326,7 +351,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** Makes durable what the disk has answered. */
+  /** A flush, which makes the writes that the disk has completed durable. */
   static final class Flush extends DiskRequest {
     Flush(MemberDevice disk) {
       super(disk, true, NEVER_LATE, false);
@@ -343,7 +368,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** Any other call of the disk: it has no buffer, and needs a thread. */
+  /** Any other operation on the disk. It has no buffer and always needs a thread. */
   static final class Other extends DiskRequest {
     private final IoTask task;
 
@@ -358,7 +383,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     }
   }
 
-  /** A read takes longer than usual, and its caller can read another member. */
+  /**
+   * Signals that a read is taking longer than usual, so that the caller can read from another
+   * member.
+   */
   public static final class LateException extends IOException {
     private static final long serialVersionUID = 1L;
 

@@ -16,24 +16,30 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * Looks after the disks of an array while something is out at them, and has those failed that do
- * not answer in time.
+ * A watchdog that monitors the disks of an array while they have requests in flight, and reports
+ * disks that do not respond in time so that they can be failed.
  *
- * <p>Time goes by steps, of which one that comes late counts as two at most. So a process that was
- * stopped, or a machine that slept, finds its disks with as much time as it left them.
+ * <p>Time advances in steps, and a delayed step counts as at most two. A process that was stopped
+ * or a machine that was suspended therefore does not count the pause against its disks.
  *
  * <p>Threading: any thread.
  */
 public final class DiskWatch {
   private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
-  /** The limit when a waiter must not wait long: the time a sleeping disk needs to wake up. */
+  /**
+   * The timeout that applies while a caller cannot wait long. It is the time that a sleeping disk
+   * needs to wake up.
+   */
   public static final long HURRIED_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  /** Decides about a disk that does not answer. */
+  /** Decides how to handle a disk that does not respond. */
   @FunctionalInterface
   public interface Judge {
-    /** To {@linkplain MemberDevice#giveUp give it up} as soon as that is right, if it ever is. */
+    /**
+     * Handles an unresponsive disk, and {@linkplain MemberDevice#giveUp abandons} it if and when
+     * that is appropriate.
+     */
     void silent(MemberDevice device, String cause);
   }
 
@@ -43,20 +49,23 @@ public final class DiskWatch {
   private final long limitNanos;
   private final CopyOnWriteArrayList<MemberDevice> busy = new CopyOnWriteArrayList<>();
   private final AtomicBoolean stepping = new AtomicBoolean();
-  private volatile Judge judge = MemberDevice::giveUp; // until there is an array that needs it
+  // This default applies until an array that depends on the disk sets a handler.
+  private volatile Judge judge = MemberDevice::giveUp;
   private volatile Consumer<MemberDevice> whenUnreachable = _ -> {};
   private volatile Function<MemberDevice, Vote> whenStopping = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
-  /** How many wait for the array that must not wait for long. */
+  /** The number of callers that are waiting for the array and cannot wait long. */
   private final AtomicInteger hurries = new AtomicInteger();
 
-  /** Used by one step after the other. */
+  /** The time of the previous step. Steps never access it concurrently. */
   private volatile long lastStep;
 
   /**
-   * @param limit how long a disk may answer nothing; zero: for ever
-   * @param shared whether other nodes may wait for what this one waits for
+   * Creates a watchdog.
+   *
+   * @param limit how long a disk may remain unresponsive, or zero for no limit
+   * @param shared whether other nodes may be blocked while this node waits for a disk
    */
   public DiskWatch(Duration limit, boolean shared, Env env) {
     long wanted = limit.isZero() ? Long.MAX_VALUE : limit.toNanos();
@@ -64,27 +73,30 @@ public final class DiskWatch {
     this.env = env;
   }
 
-  /** For disks that are only looked at: they may take as long as they like. */
+  /** Returns a watchdog without a timeout, for disks that are only inspected. */
   public static DiskWatch withoutLimit() {
     return new DiskWatch(Duration.ZERO, false, Env.system());
   }
 
-  /** The disk as an array uses it, looked after by this watch. */
+  /** Wraps a disk for use by an array, so that this watchdog monitors it. */
   public MemberDevice guard(BlockDevice disk) {
     return disk instanceof MemberDevice guarded ? guarded : new MemberDevice(disk, this, env);
   }
 
-  /** Counts the started requests that have a thread, because their disk could not begin them. */
+  /**
+   * Returns the counter of asynchronous requests that occupy a thread because their disk could not
+   * start them without blocking.
+   */
   public AtomicInteger threads() {
     return threads;
   }
 
-  /** How long reads of the array's members take. */
+  /** Returns the read latency statistics of the array's members. */
   ReadTimes reads() {
     return reads;
   }
 
-  /** How long a disk may answer nothing, while nobody is in a hurry. */
+  /** Returns how long a disk may remain unresponsive while no caller has shortened the timeout. */
   public long limitNanos() {
     return limitNanos;
   }
@@ -94,8 +106,8 @@ public final class DiskWatch {
   }
 
   /**
-   * The listener is called at each step while requests have waited for seconds for a disk server
-   * without a connection. It must not wait.
+   * Sets the listener that is called at each step while requests have been waiting several seconds
+   * for a disconnected disk server. The listener must not block.
    */
   public void whenUnreachable(Consumer<MemberDevice> listener) {
     whenUnreachable = listener;
@@ -115,7 +127,9 @@ public final class DiskWatch {
     return closing ? Vote.IN_USE : whenStopping.apply(device);
   }
 
-  /** The array is being closed, and the closing thread waits. */
+  /**
+   * Records that the array is being closed, and that the closing thread is waiting for the disks.
+   */
   public void closing() {
     closing = true;
   }
@@ -124,7 +138,10 @@ public final class DiskWatch {
     return closing;
   }
 
-  /** Until {@link #relax}, no disk may take longer than a sleeping one needs to wake up. */
+  /**
+   * Limits the timeout to the time that a sleeping disk needs to wake up, until {@link #relax} is
+   * called.
+   */
   public void hurry() {
     hurries.incrementAndGet();
   }
@@ -137,7 +154,7 @@ public final class DiskWatch {
     return closing || hurries.get() > 0 ? Math.min(limitNanos, HURRIED_NANOS) : limitNanos;
   }
 
-  /** Something is out at this device. */
+  /** Starts to monitor a device that has a request in flight. */
   void look(MemberDevice device) {
     if (!busy.contains(device)) {
       boolean _ = busy.addIfAbsent(device);
@@ -168,10 +185,10 @@ public final class DiskWatch {
       }
       Optional<String> cause = device.overdue(limit());
       if (cause.isPresent()) {
-        device.forgive(); // so that the judge is not asked again soon
+        device.forgive(); // This prevents the handler from being called again immediately.
         env.ioOrHere()
             .execute(() -> {
-              device.leaveBehind(); // also if it has to stay in use
+              device.leaveBehind(); // This applies even if the disk has to stay in use.
               judge.silent(device, cause.get());
             });
       } else if (!device.isBusy()) {
@@ -192,23 +209,28 @@ public final class DiskWatch {
   }
 
   /**
-   * What is usual for reads of an array's members, and so when one is late: after some times as
-   * long as all but one of a hundred take.
+   * An estimate of the usual read latency of an array's members. A read is late when it takes
+   * several times as long as the 99th percentile.
    *
-   * <p>Threading: any thread. Reads that end together may count as one, which does no harm.
+   * <p>Threading: any thread. Concurrent updates may overwrite each other, which is harmless.
    */
   static final class ReadTimes {
     private static final int TIMES = 8;
 
-    /** Disks have hiccups that are no reason to read twice. */
+    /** The minimum threshold. Brief latency spikes do not justify a second read. */
     private static final long FLOOR_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
     private static final long CEILING_NANOS = TimeUnit.SECONDS.toNanos(2);
 
-    /** For each byte: a disk that is worth waiting for reads 4 MB in a second. */
+    /**
+     * The additional time allowed per byte, which assumes that a usable disk reads at least 4 MB
+     * per second.
+     */
     private static final long NANOS_A_BYTE = 250;
 
-    /** Rises by as much for each longer read as it falls for 99 shorter ones. */
+    /**
+     * The estimated 99th percentile. One slower read raises it as much as 99 faster reads lower it.
+     */
     private volatile long high = FLOOR_NANOS / TIMES;
 
     void took(long nanos) {
@@ -217,7 +239,7 @@ public final class DiskWatch {
       high = Math.clamp(next, FLOOR_NANOS / TIMES, CEILING_NANOS / TIMES);
     }
 
-    /** A read of so many bytes that takes longer is late. */
+    /** Returns the time in nanoseconds after which a read of the given size is late. */
     long late(int bytes) {
       return TIMES * high + bytes * NANOS_A_BYTE;
     }

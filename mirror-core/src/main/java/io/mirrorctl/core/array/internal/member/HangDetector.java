@@ -13,29 +13,31 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Predicate;
 
 /**
- * Whether a disk answers: what was sent to it and is not answered yet, and for how long. Knows
- * nothing of how requests are carried out.
+ * Detects a hung disk by tracking which requests are in flight and for how long. It is independent
+ * of how requests are executed.
  *
- * <p>A disk that is slow under a burst of requests goes on answering, one that hangs does not: so
- * what counts is for how long it has answered nothing of a kind that somebody waits for. A disk may
- * well read and not write. A single request that others overtake has {@link #OVERTAKEN} times as
- * long.
+ * <p>A disk that is slow under a burst of requests keeps completing them, whereas a hung disk does
+ * not. The detector therefore measures how long the disk has completed no request of a kind for
+ * which a caller is waiting. Reads and writes are tracked separately, because a disk may serve
+ * reads but not writes. A single request that other requests overtake is allowed {@link #OVERTAKEN}
+ * times the timeout.
  *
- * <p>Time is what {@link #pass} says and no clock, so that none passes while this process stands
- * still. It counts from the first such step after an event, so nothing is ever too short.
+ * <p>Time advances only through {@link #pass} and not by a clock, so no time elapses while this
+ * process is paused. Each interval starts at the first step after an event, so a timeout never
+ * expires early.
  *
- * <p>Threading: any thread, without a lock, as each request to a disk comes by here; one at a time
- * lets time pass.
+ * <p>Threading: any thread. The class uses no lock, because every disk request passes through it.
+ * Only one thread at a time may advance the time.
  */
 final class HangDetector {
   static final int OVERTAKEN = 4;
 
-  /** Of a time that begins at the next step. */
+  /** The value of an interval that starts at the next step. */
   private static final long NOT_YET = -1;
 
   private static final AtomicLong NUMBERS = new AtomicLong();
 
-  /** A request that is out. */
+  /** A request in flight. */
   static class Sent {
     private final long number = NUMBERS.incrementAndGet();
     private final boolean change;
@@ -44,8 +46,10 @@ final class HangDetector {
     private volatile long nanos = NOT_YET;
 
     /**
-     * @param change a write of any kind, or a flush; else a read
-     * @param late after this time the waiter has an alternative
+     * Creates a tracked request.
+     *
+     * @param change true for any kind of write or a flush, false for a read
+     * @param late the time after which the caller prefers an alternative to waiting
      */
     Sent(boolean change, long late) {
       this.change = change;
@@ -55,7 +59,7 @@ final class HangDetector {
 
   private final Set<Sent> out = ConcurrentHashMap.newKeySet();
 
-  /** For so long nothing has been answered: reads, and changes. */
+  /** The time without a completion, for reads (index 0) and for writes and flushes (index 1). */
   private final AtomicLongArray silent = new AtomicLongArray(2);
 
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};
@@ -64,7 +68,7 @@ final class HangDetector {
     return request.change ? 1 : 0;
   }
 
-  /** It is on its way, and somebody waits for it. */
+  /** Records that a request has been sent and that a caller is waiting for it. */
   void sent(Sent request) {
     out.add(request);
     if (awaited[kind(request)].getAndIncrement() == 0) {
@@ -73,9 +77,9 @@ final class HangDetector {
   }
 
   /**
-   * Nobody waits for it any more; it is still out.
+   * Records that a request has been abandoned. The request remains in flight.
    *
-   * @return whether somebody did
+   * @return whether a caller was waiting for it
    */
   boolean left(Sent request) {
     boolean first = request.awaited.compareAndSet(true, false);
@@ -85,14 +89,16 @@ final class HangDetector {
     return first;
   }
 
-  /** It was not sent after all; returns whether somebody waits for it. */
+  /**
+   * Removes a request that was not sent after all, and returns whether a caller is waiting for it.
+   */
   boolean withdrawn(Sent request) {
     boolean first = left(request);
     out.remove(request);
     return first;
   }
 
-  /** Returns whether somebody waits for the answer. */
+  /** Records the completion of a request, and returns whether a caller is waiting for it. */
   boolean answered(Sent request) {
     boolean first = left(request);
     out.remove(request);
@@ -100,13 +106,15 @@ final class HangDetector {
     return first;
   }
 
-  /** So much time has passed for all that is out. */
+  /** Advances the elapsed time of all requests in flight. */
   void pass(long nanos) {
     for (int kind = 0; kind < silent.length(); kind++) {
       long before = silent.get(kind);
-      // no time passes without waiters: a new one must not find the time expired
+      // Time does not advance without waiters, so that a new waiter never finds the timeout
+      // expired.
       long next = awaited[kind].get() == 0 ? NOT_YET : later(before, nanos);
-      boolean _ = silent.compareAndSet(kind, before, next); // else it has answered
+      // If this fails, the disk has just responded.
+      boolean _ = silent.compareAndSet(kind, before, next);
     }
     out.forEach(request -> request.nanos = later(request.nanos, nanos));
   }
@@ -115,14 +123,14 @@ final class HangDetector {
     return time == NOT_YET ? 0 : time + nanos;
   }
 
-  /** Time counts from here on, as if all had been sent now. */
+  /** Restarts all timers, as if all requests had just been sent. */
   void restart() {
     silent.set(0, NOT_YET);
     silent.set(1, NOT_YET);
     out.forEach(request -> request.nanos = NOT_YET);
   }
 
-  /** Whether somebody waits for an answer and none has come for so long. */
+  /** Returns whether a caller is waiting and the disk has been unresponsive for the given time. */
   boolean isSilentFor(long nanos) {
     return (awaited[0].get() > 0 && silent.get(0) >= nanos)
         || (awaited[1].get() > 0 && silent.get(1) >= nanos)
@@ -130,17 +138,17 @@ final class HangDetector {
             .anyMatch(request -> request.awaited.get() && request.nanos / OVERTAKEN >= nanos);
   }
 
-  /** The requests with a waiter that has an alternative. */
+  /** Returns the late requests whose callers are still waiting and have an alternative. */
   ImmutableList<Sent> late() {
     return those(request -> request.awaited.get() && request.nanos >= request.late);
   }
 
-  /** Those that somebody waits for. */
+  /** Returns the requests for which a caller is waiting. */
   ImmutableList<Sent> awaited() {
     return those(request -> request.awaited.get());
   }
 
-  /** In the order in which they were sent. */
+  /** Returns the matching requests in the order in which they were sent. */
   private ImmutableList<Sent> those(Predicate<Sent> wanted) {
     return out.stream()
         .filter(wanted)
@@ -148,22 +156,22 @@ final class HangDetector {
         .collect(toImmutableList());
   }
 
-  /** Whether somebody waits for anything. */
+  /** Returns whether a caller is waiting for any request. */
   boolean isAwaited() {
     return awaited[0].get() > 0 || awaited[1].get() > 0;
   }
 
-  /** Whether a read is out that nobody could wait for. */
+  /** Returns whether an abandoned read is still in flight. */
   boolean isLagging() {
     return out.stream().anyMatch(request -> !request.awaited.get() && !request.change);
   }
 
-  /** How many requests are out. */
+  /** Returns the number of requests in flight. */
   int out() {
     return out.size();
   }
 
-  /** How many changes are. */
+  /** Returns the number of writes and flushes in flight. */
   int changes() {
     return (int) out.stream().filter(request -> request.change).count();
   }

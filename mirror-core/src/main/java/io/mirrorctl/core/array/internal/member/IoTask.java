@@ -6,14 +6,14 @@ import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import org.jspecify.annotations.Nullable;
 
-/** Work that may wait for disks. */
+/** A task that may block on disk I/O. */
 @FunctionalInterface
 public interface IoTask {
   void run() throws IOException;
 
   /**
-   * Runs a task to its end: again if an interrupt has kept it from beginning. The interrupt is kept
-   * for later.
+   * Runs a task to completion, and retries it if an interrupt prevented it from starting. The
+   * thread's interrupt status is restored afterwards.
    */
   static void uninterruptibly(IoTask task) throws IOException {
     boolean interrupted = Thread.interrupted();
@@ -37,7 +37,10 @@ public interface IoTask {
     }
   }
 
-  /** Throws what a task has thrown on another thread, if anything. */
+  /**
+   * Rethrows the failure of a task that ran on another thread. Does nothing if {@code failure} is
+   * null.
+   */
   static void rethrow(@Nullable Throwable failure) throws IOException {
     switch (failure) {
       case null -> {}
@@ -48,13 +51,13 @@ public interface IoTask {
     }
   }
 
-  /** Closes a disk that is of no use any more: an error is only logged. */
+  /** Closes a disk that is no longer needed. An error is logged but not thrown. */
   static void closeQuietly(Closeable disk, String name) {
     try {
       disk.close();
     } catch (IOException e) {
       System.getLogger(IoTask.class.getName())
-          .log(Level.INFO, "closing {0}: {1}", name, e.getMessage());
+          .log(Level.INFO, "error closing {0}: {1}", name, e.getMessage());
     }
   }
 }

@@ -5,14 +5,14 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * Bytes in the largest sector of an array's members: whatever is written to them is a multiple of
- * it. It rises when a disk with larger sectors comes in.
+ * The largest sector size, in bytes, among an array's members. Every write to the members is a
+ * multiple of this size. It increases when a disk with larger sectors is added.
  *
- * <p>Threading: any thread. The holder of a range of the array sees the same value until it
- * releases the range; what was cut to whole sectors earlier has to be checked again.
+ * <p>Threading: any thread. A thread that holds a range lock sees the same value until it releases
+ * the lock. A request that was aligned before the lock was acquired must be checked again.
  */
 public final class LargestSector {
-  /** No member has larger ones: Linux md writes its metadata in blocks of so many bytes. */
+  /** The maximum sector size of a member. Linux md writes its metadata in blocks of this size. */
   public static final int MOST_BYTES = 4096;
 
   private volatile int bytes;
@@ -25,14 +25,21 @@ public final class LargestSector {
     return bytes;
   }
 
-  /** The same in units of 512 bytes. */
+  /** Returns the size in units of 512 bytes. */
   public long sectors() {
     return Math.max(1, bytes / SectorRange.SECTOR_BYTES);
   }
 
-  /** To be called while nobody has a range of the array, nor copies. */
+  /**
+   * Increases the size. Must be called while no range of the array is locked and no data is being
+   * copied.
+   */
   public void riseTo(int next) {
-    checkArgument(next >= bytes && next <= MOST_BYTES, "from %s to %s bytes", bytes, next);
+    checkArgument(
+        next >= bytes && next <= MOST_BYTES,
+        "cannot change the largest sector size from %s to %s bytes",
+        bytes,
+        next);
     bytes = next;
   }
 }

@@ -3,11 +3,11 @@ package io.mirrorctl.core.array.internal.member;
 import io.mirrorctl.core.array.MemberState;
 
 /**
- * A member's place in one {@code MemberSet}.
+ * A mirror leg: a member together with its role and state in one {@code MemberSet}.
  *
  * @param member the disk
- * @param role its raid_disk index; -1 for spares and for faulty members
- * @param state what it is to the array
+ * @param role its raid_disk index, or -1 for spares and faulty members
+ * @param state its state in the array
  */
 public record Leg(Member member, int role, MemberState state) {
 

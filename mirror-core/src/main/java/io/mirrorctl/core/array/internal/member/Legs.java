@@ -23,32 +23,39 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Runs one operation on several members in parallel and reports which failed. An interrupt of the
- * calling thread says nothing about a member: it is kept for later.
+ * Runs one operation on several members in parallel and reports on which members it failed. An
+ * interrupt of the calling thread does not count as a member failure; the interrupt status is
+ * preserved.
  */
 public final class Legs {
   private static final System.Logger LOG = System.getLogger(Legs.class.getName());
 
   private Legs() {}
 
-  /** An operation on one member; may be asked again if it was interrupted before it began. */
+  /**
+   * An operation on one member. It may be invoked again if it was interrupted before it started.
+   */
   @FunctionalInterface
   public interface LegOperation {
-    /** Does it on the calling thread, in as many steps as it takes. */
+    /** Performs the operation on the calling thread, using as many disk requests as it needs. */
     void on(Leg leg) throws IOException;
 
-    /** The same as one request, for which no thread has to wait; null if it takes steps. */
+    /**
+     * Returns the operation as a single asynchronous request, or null if it needs several steps.
+     */
     default @Nullable DiskRequest request(Member member) {
       return null;
     }
   }
 
-  /** Writes the same to each member. */
+  /** An operation that writes the same data to each member. */
   public record Write(long offset, SentBytes bytes, Set<WriteOption> options)
       implements LegOperation {
     /**
-     * @param offset bytes of the array
-     * @param from its position stays
+     * Creates a write from a buffer.
+     *
+     * @param offset the offset in the array, in bytes
+     * @param from the data; its position is not changed
      */
     public Write(long offset, ByteBuffer from, boolean durable) {
       this(
@@ -70,7 +77,7 @@ public final class Legs {
     }
   }
 
-  /** Makes durable what each member has answered. */
+  /** An operation that makes the completed writes of each member durable. */
   public record Flush() implements LegOperation {
     @Override
     public void on(Leg leg) throws IOException {
@@ -83,9 +90,12 @@ public final class Legs {
     }
   }
 
-  /** A member that could not do it. */
+  /** The failure of an operation on one member. */
   public record Failure(Leg leg, IOException cause) {
-    /** Also a bug or a lack of memory counts as an error of the member. */
+    /**
+     * Creates a failure from any exception. Even a bug or a lack of memory counts as an error of
+     * the member.
+     */
     public static Failure of(Leg leg, Throwable thrown) {
       return new Failure(
           leg,
@@ -94,12 +104,15 @@ public final class Legs {
               : new DeviceException(IoFailure.OTHER, leg.member() + ": " + thrown, thrown));
     }
 
-    /** Whether the member is there, and may have lost what it answered before it was flushed. */
+    /**
+     * Returns whether the member is still reachable but may have lost writes that it completed and
+     * had not flushed.
+     */
     public boolean isLossOnly() {
       return DeviceException.kindOf(cause) == IoFailure.VOLATILE_LOSS;
     }
 
-    /** Whether the error may concern only the sectors that were asked for. */
+    /** Returns whether the error may be limited to the requested sectors. */
     public boolean isOfMedium() {
       IoFailure kind = DeviceException.kindOf(cause);
       return kind == IoFailure.MEDIUM || kind == IoFailure.OTHER;
@@ -107,8 +120,9 @@ public final class Legs {
   }
 
   /**
-   * Submits the operation to all members, and waits. Of those on which it takes steps, the calling
-   * thread serves the first itself. Once begun, the operation runs to its end on every member.
+   * Submits the operation to all members and waits for it. If the operation needs several steps on
+   * some members, the calling thread handles the first of them itself. Once started, the operation
+   * runs to completion on every member.
    */
   public static List<Failure> run(List<Leg> legs, LegOperation operation, Executor io) {
     if (legs.isEmpty()) {
@@ -134,9 +148,10 @@ public final class Legs {
   }
 
   /**
-   * The same without waiting: all members begin with the next {@link Batch#submit}.
+   * Starts the operation like {@link #run}, but does not wait. It starts on all members with the
+   * next {@link Batch#submit}.
    *
-   * @param legs one at least
+   * @param legs the members; must not be empty
    * @param ended called with the failures, on a thread that must not block
    */
   public static void start(
@@ -147,7 +162,10 @@ public final class Legs {
     }
   }
 
-  /** Returns the members on which the operation takes steps: it has not begun there. */
+  /**
+   * Submits the operation wherever it is a single request, and returns the remaining members, on
+   * which it has not started.
+   */
   private static List<Leg> submit(
       List<Leg> legs, LegOperation operation, @Nullable Batch batch, boolean waits, Ends ends) {
     List<Leg> bySteps = new ArrayList<>(0);
@@ -159,7 +177,8 @@ public final class Legs {
           continue;
         }
       } catch (RuntimeException | Error e) {
-        // no memory, say; what others have begun must not stay in the batch, to go out much later
+        // For example, memory ran out. Requests for other members must not stay in the batch and be
+        // sent much later.
         LOG.log(
             Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
       }
@@ -172,7 +191,7 @@ public final class Legs {
     return thrown == null ? Optional.empty() : Optional.of(Failure.of(leg, thrown));
   }
 
-  /** Gathers how an operation ends on several members. */
+  /** Collects the results of an operation on several members. */
   private static final class Ends {
     private final Consumer<List<Failure>> over;
     private final List<Failure> failures = new ArrayList<>(0);
@@ -194,7 +213,10 @@ public final class Legs {
     }
   }
 
-  /** Runs an operation on one member, on the calling thread; empty if it was done. */
+  /**
+   * Runs an operation on one member on the calling thread, and returns the failure, or empty on
+   * success.
+   */
   public static Optional<Failure> attempt(Leg leg, LegOperation operation) {
     try {
       IoTask.uninterruptibly(() -> operation.on(leg));
@@ -205,8 +227,8 @@ public final class Legs {
   }
 
   /**
-   * Whether a member says, without reading it, that all of the range is zeroes. A member that
-   * cannot report that is assumed to hold data.
+   * Returns whether a member reports, without being read, that the whole range contains zeroes. A
+   * member that cannot report this is assumed to hold data.
    */
   public static boolean isHole(Leg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();

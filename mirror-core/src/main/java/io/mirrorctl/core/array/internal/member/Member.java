@@ -31,13 +31,14 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One disk of an array: its device and what its superblock says of the disk alone. Offsets here are
- * bytes of the array; the data area begins at the superblock's data_offset.
+ * One disk of an array: its device, and the parts of its superblock that describe only this disk.
+ * Offsets are in bytes from the start of the array; on the device, the data area begins at the
+ * superblock's data_offset.
  *
- * <p>Threading: any thread. What the disk is to the array is not here but in its {@link Leg}.
+ * <p>Threading: any thread. The disk's role and state in the array are in its {@link Leg}.
  */
 public final class Member {
-  /** What is not of whole sectors is read so much at a time. */
+  /** The size of the pieces in which a read that is not aligned to sectors is performed. */
   private static final long AROUND_BYTES = 1 << 20;
 
   private final MemberDevice device;
@@ -46,16 +47,23 @@ public final class Member {
   private final AtomicInteger correctedReads = new AtomicInteger();
 
   /**
-   * This node's bitmap pages go there one write after the other, so that no older one lands last.
+   * Serializes this node's writes of bitmap pages, so that an older page never overwrites a newer
+   * one.
    */
   private final ReentrantLock pages = new ReentrantLock();
 
   private boolean closed;
 
-  /** Whether this node has seen it refuse a write: then logged places are not tried any more. */
+  /**
+   * Whether this node has seen a write error on the member. If so, writes skip the sectors in the
+   * bad-block log.
+   */
   private volatile boolean writeErrorSeen;
 
-  /** Where the slots lie, once it may need a temporary log. */
+  /**
+   * The location of the bitmap slots, which is set once the member may need a temporary bad-block
+   * log.
+   */
   private volatile @Nullable BitmapArea logBeside;
 
   private volatile Superblock superblock;
@@ -65,7 +73,10 @@ public final class Member {
   private final AtomicReference<FailureCause> failureCause =
       new AtomicReference<>(FailureCause.UNKNOWN);
 
-  /** What was sent last to be its superblock: it may have that also if the write failed. */
+  /**
+   * The superblock that was most recently sent to the disk. The disk may hold it even if the write
+   * failed.
+   */
   private volatile Superblock sent;
 
   public Member(MemberDevice device, Superblock superblock, BadBlockLog bad) {
@@ -75,10 +86,10 @@ public final class Member {
     this.badBlocks = new BadBlocks(bad);
   }
 
-  /** The member that a disk's superblock describes. */
+  /** Creates the member that a disk's superblock describes. */
   public static Member of(Candidate candidate, DiskWatch watch) throws ArrayException {
     Superblock own = candidate.superblock();
-    // no node went on by a change that had not come to its end
+    // No node has acted on a membership change that did not complete.
     Superblock stayed = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
     return new Member(watch.guard(candidate.device()), stayed, candidate.badBlocks());
   }
@@ -100,7 +111,7 @@ public final class Member {
     return DiskId.of(superblock, disk());
   }
 
-  /** Notes why this node is about to fail the member. */
+  /** Records why this node is about to fail the member. */
   public void failed(FailureCause cause) {
     failureCause.accumulateAndGet(cause, FailureCause::combinedWith);
   }
@@ -110,7 +121,7 @@ public final class Member {
     return failureCause.get();
   }
 
-  /** Whether the member is a local block device that has been unplugged. */
+  /** Returns whether the member is a local block device that has been unplugged. */
   public boolean isUnplugged() {
     return !device.isRemote()
         && device.trouble().filter(text -> text.endsWith(DeviceException.UNPLUGGED)).isPresent();
@@ -137,7 +148,7 @@ public final class Member {
     return superblock.devNumber();
   }
 
-  /** Runs writes of bitmap pages when no others are under way. */
+  /** Runs writes of bitmap pages while no other such writes are in flight. */
   public void exclusively(IoTask writes) throws IOException {
     pages.lock();
     try {
@@ -150,13 +161,19 @@ public final class Member {
     }
   }
 
-  /** Why another node may have failed it, as far as this one knows. */
+  /**
+   * Returns the state of a member that another node has failed, with the cause if this node knows
+   * it.
+   */
   public MemberState failedElsewhere() {
     return new MemberState.Faulty(
         device.trouble().orElse("failed on another node; mirrorctl detail says why there"));
   }
 
-  /** Closes the device, when no bitmap page is on its way; does not wait if it was given up. */
+  /**
+   * Closes the device once no bitmap page is being written. Does not wait for a device that has
+   * been abandoned.
+   */
   public void close() throws IOException {
     pages.lock();
     try {
@@ -167,7 +184,7 @@ public final class Member {
     }
   }
 
-  /** As last read from or written to this disk. */
+  /** Returns the superblock that was last read from or written to this disk. */
   public Superblock superblock() {
     return superblock;
   }
@@ -176,22 +193,25 @@ public final class Member {
     superblock = written;
   }
 
-  /** This is about to be written to the disk. */
+  /** Records the superblock that is about to be written to the disk. */
   public void sends(Superblock next) {
     sent = next;
   }
 
-  /** Whether what is found on the disk was left there by this array. */
+  /** Returns whether a superblock found on the disk was written by this array. */
   public boolean isOwn(Superblock found) {
     return found.events() == superblock.events() || found.equals(sent);
   }
 
-  /** Whether what is found on the disk is newer than anything that this array has read or sent. */
+  /**
+   * Returns whether a superblock found on the disk is newer than any that this array has read or
+   * sent.
+   */
   public boolean isBehind(Superblock found) {
     return found.events() > Math.max(superblock.events(), sent.events());
   }
 
-  /** Sectors that it has for data, by the size of its device at this moment. */
+  /** Returns the number of sectors available for data, based on the current size of the device. */
   public long measure() throws IOException {
     return device.remeasure() / SectorRange.SECTOR_BYTES - superblock.dataOffset();
   }
@@ -204,17 +224,21 @@ public final class Member {
     return badBlocks;
   }
 
-  /** Whether places that it cannot write are logged, instead of it being failed. */
+  /**
+   * Returns whether write errors are recorded in the bad-block log instead of failing the member.
+   */
   public boolean logsBadBlocks() {
     return BadBlockPlaces.areOn(superblock);
   }
 
-  /** Read errors seen since assembly. */
+  /** Returns the counter of read errors since assembly. */
   public AtomicInteger readErrors() {
     return readErrors;
   }
 
-  /** A read error was mended; the superblock counts it at its next write. */
+  /**
+   * Counts a repaired read error. The count is added to the superblock when that is next written.
+   */
   public void readCorrected() {
     correctedReads.incrementAndGet();
   }
@@ -223,7 +247,7 @@ public final class Member {
     return correctedReads.getAndSet(0);
   }
 
-  /** Whether the range was readable also when the superblock was last written. */
+  /** Returns whether the range was free of bad blocks when the superblock was last written. */
   public boolean isGood(long offset, long length) {
     return !badBlocks.overlapStored(onDevice(offset, length));
   }
@@ -232,16 +256,16 @@ public final class Member {
     return badBlocks.isEmpty() || !badBlocks.overlap(onDevice(offset, length));
   }
 
-  /** In as many requests as the device's longest needs. */
+  /** Reads data, split into as many requests as the device's maximum request size requires. */
   public void read(long offset, ByteBuffer into) throws IOException {
     read(offset, into, false);
   }
 
   /**
-   * The same.
+   * Reads data, like {@link #read(long, ByteBuffer)}.
    *
-   * @param inTime whether the caller can read another member
-   * @throws LateException if it can, and this read takes longer than usual
+   * @param inTime whether the caller can read from another member instead
+   * @throws LateException if {@code inTime} is set and the read takes longer than usual
    */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     int sector = device.blockSizes().minimum();
@@ -257,7 +281,10 @@ public final class Member {
     into.limit(end);
   }
 
-  /** For callers that cut a request to whole sectors before a member with larger ones came in. */
+  /**
+   * Reads a range that is not aligned to sectors. This occurs if the caller aligned its request
+   * before a member with larger sectors was added.
+   */
   private void readAround(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
     Pieces.forEach(
@@ -277,7 +304,10 @@ public final class Member {
         });
   }
 
-  /** Throws {@link BadSectors} if all but those was written. */
+  /**
+   * Writes data. Throws {@link BadSectors} if only the sectors listed in the exception could not be
+   * written.
+   */
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int start = from.position();
     change(
@@ -290,7 +320,7 @@ public final class Member {
     from.position(from.limit());
   }
 
-  /** Whether one request to its disk can read or write all of this. */
+  /** Returns whether a single disk request can read or write the whole range. */
   public boolean takesWhole(long offset, int length) {
     BlockSizes sizes = device.blockSizes();
     return length > 0
@@ -298,18 +328,24 @@ public final class Member {
         && ((place(offset) | length) & (sizes.minimum() - 1)) == 0;
   }
 
-  /** {@link #write} as a request, of what it {@link #takesWhole}; unless it logs bad blocks. */
+  /**
+   * Returns a request that is equivalent to {@link #write}. The range must satisfy {@link
+   * #takesWhole}, and the member must not log bad blocks.
+   */
   DiskRequest writing(long offset, SentBytes bytes, Set<WriteOption> options) {
     SectorRange range = onDevice(offset, bytes.length());
     return device.writing(place(offset), bytes, options, () -> badBlocks.written(range));
   }
 
-  /** {@link #read(long, ByteBuffer, boolean)} as a request, of what it {@link #takesWhole}. */
+  /**
+   * Returns a request that is equivalent to {@link #read(long, ByteBuffer, boolean)}. The range
+   * must satisfy {@link #takesWhole}.
+   */
   public DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
     return device.reading(place(offset), into, inTime);
   }
 
-  /** Writes also where its blocks are bad. */
+  /** Writes data without skipping known bad blocks. */
   public void overwrite(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int end = from.limit();
     int longest = device.blockSizes().maximum();
@@ -325,7 +361,7 @@ public final class Member {
         part -> device.writeZeroes(place(part.startBytes()), part.lengthBytes(), options));
   }
 
-  /** Makes the range read as zeroes, and gives its storage back if the device can do that. */
+  /** Makes the range read as zeroes, and deallocates its storage if the device supports that. */
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     if (!discardsToZeroes()) {
       writeZeroes(offset, length, options);
@@ -337,7 +373,7 @@ public final class Member {
         part -> device.discard(place(part.startBytes()), part.lengthBytes(), options));
   }
 
-  /** Only a member that logs its bad blocks leaves them out. */
+  /** Applies a modification to a range. Bad blocks are skipped only if the member logs them. */
   private void change(long offset, long length, PartialWrite.Change change) throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     if (logsBadBlocks()) {
@@ -353,27 +389,34 @@ public final class Member {
   }
 
   /**
-   * The logged ones of these sectors that a write goes to. If it has just succeeded, they are good.
+   * Returns the logged bad sectors, among those given, that a write does not skip. They are valid
+   * if such a write has just succeeded.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
   }
 
-  /** Whether its log has these sectors of the array, and room for what is left on both sides. */
+  /**
+   * Returns whether the log contains any of the given array sectors, and has space for the ranges
+   * that remain after they are removed.
+   */
   public boolean canUnlog(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(onDevice(good));
     return !rest.equals(badBlocks.log())
         && rest.fits(superblock.bblogShift(), superblock.bblogSize());
   }
 
-  /** Those of these sectors of a clustered array for which it has no good data. */
+  /**
+   * Returns those of the given sectors of a clustered array for which this member has no valid
+   * data.
+   */
   public BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : lackedAmong(sectors);
   }
 
   /**
-   * Those of these sectors of the array that its log on disk calls bad, in whole pieces such as
-   * reads are cut into.
+   * Returns those of the given array sectors that the log on disk lists as bad, rounded to the
+   * pieces into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -383,17 +426,17 @@ public final class Member {
         .inUnitsOf(BadBlocks.PIECE_SECTORS);
   }
 
-  /** Whether its log has room for these sectors of the array. */
+  /** Returns whether the bad-block log has space for the given array sectors. */
   public boolean canLog(BadBlockLog bad) {
     BadBlockLog all = badBlocks.log().with(onDevice(bad));
     return withLog().filter(own -> all.fits(own.bblogShift(), own.bblogSize())).isPresent();
   }
 
   /**
-   * Lets a member of a clustered array have a temporary log from now on, if it needs one.
+   * Allows a member of a clustered array to create a temporary bad-block log when it needs one.
    *
-   * @param bitmap where its slots lie
-   * @return whether it has a log, or room for one
+   * @param bitmap the location of the member's bitmap slots
+   * @return whether the member has a log or space for one
    */
   public boolean allowLog(BitmapArea bitmap) {
     logBeside = bitmap;
@@ -408,13 +451,16 @@ public final class Member {
             .flatMap(bitmap -> BadBlockPlaces.withTemporaryLog(own, bitmap));
   }
 
-  /** Logs sectors of the array with the change that has begun; it {@link #canLog} them. */
+  /**
+   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must
+   * be true for them.
+   */
   public void log(BadBlockLog bad) {
     superblock = withLog().orElseThrow();
     badBlocks.add(onDevice(bad));
   }
 
-  /** Gives up a temporary log that is empty, with the change that has begun. */
+  /** Removes an empty temporary log, as part of the membership change in progress. */
   public void dropUnusedLog(int slots) {
     if (badBlocks.isEmpty() && BadBlockPlaces.isTemporary(superblock, slots)) {
       superblock =
@@ -423,46 +469,52 @@ public final class Member {
   }
 
   /**
-   * Whether its log is that of an array that is not clustered: such a log lists what the member
-   * does not hold, and writes repair that.
+   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the
+   * sectors whose data is missing from the member, and writes repair them.
    */
   public boolean logsLacks() {
     return superblock.bblogSize() > 0 && !superblock.has(Feature.CLUSTERED);
   }
 
-  /** Whether writes have made good what such a log still calls bad on disk. */
+  /**
+   * Returns whether writes have repaired sectors that the log on disk still lists as bad. Applies
+   * only to a non-clustered array.
+   */
   public boolean isMended() {
     return badBlocks.isOutdated()
         && logsLacks()
         && !badBlocks.toStore(superblock).equals(badBlocks.onDisk());
   }
 
-  /** Those of these sectors of the array that are in its log. */
+  /** Returns those of the given array sectors that are in the bad-block log. */
   public BadBlockLog lackedAmong(BadBlockLog sectors) {
     return badBlocks.log().and(onDevice(sectors)).moved(-superblock.dataOffset());
   }
 
-  /** Whether all of these sectors of the array are in its log. */
+  /** Returns whether all of the given array sectors are in the bad-block log. */
   public boolean isKnownToLack(BadBlockLog sectors) {
     return sectors.without(lackedAmong(sectors)).isEmpty();
   }
 
   /**
-   * Logs sectors of the array that no member can read, and that it does not get: the log is on disk
-   * with the next superblock.
+   * Logs array sectors that this member does not receive because no member can read them. The log
+   * is stored with the next superblock.
    *
-   * @return false if there is no room for them
+   * @return false if the log has no space for them
    */
   public boolean lacks(BadBlockLog lost) {
     return badBlocks.addIfFits(onDevice(lost), superblock);
   }
 
-  /** Where these sectors of the array are on the device. */
+  /** Converts array sectors to device sectors. */
   public BadBlockLog onDevice(BadBlockLog ofArray) {
     return ofArray.moved(superblock.dataOffset());
   }
 
-  /** What is to be said when it cannot give back what it was just given. */
+  /**
+   * Records that data that was just written cannot be read back, and returns the exception to
+   * report.
+   */
   public IOException unreadable(SectorRange range, IOException cause) {
     sawWriteError();
     return logsBadBlocks() ? new BadSectors(this, BadBlockLog.of(range), cause) : cause;
@@ -498,8 +550,8 @@ public final class Member {
   }
 
   /**
-   * A member could not be flushed: whatever it was flushed for, what it answered before may never
-   * become durable, and its next flush may not say so.
+   * Signals that a member could not be flushed. Regardless of the purpose of the flush, writes that
+   * the member completed earlier may never become durable, and its next flush may not report that.
    */
   public static final class FailedFlush extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -34,13 +34,15 @@ import java.util.function.IntSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The disk of a member as its array uses it: nobody has to wait for its answers. Each call becomes
- * a {@link DiskRequest}. When the disk is {@linkplain #giveUp given up}, all callers get an error
- * at once, and their requests are abandoned: what they write may reach the disk at any later time.
- * So the disk is not {@linkplain #takeBack taken back} before they have returned.
+ * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each
+ * call becomes a {@link DiskRequest}. When the disk is {@linkplain #giveUp abandoned}, all callers
+ * immediately receive an error, and their requests are abandoned as well. Abandoned writes may
+ * reach the disk at any later time, so the disk cannot be {@linkplain #takeBack reinstated} until
+ * they have completed.
  *
- * <p>Threading: any thread. A request that runs on a thread keeps it until the disk answers; as no
- * new ones are sent to a disk that was given up, those are no more than its users had under way.
+ * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
+ * responds. No new requests are sent to an abandoned disk, so it blocks at most as many threads as
+ * it had requests in flight.
  */
 public final class MemberDevice extends DiskWrapper {
   /** The cause of failure of a disk whose server is shutting down. */
@@ -48,13 +50,13 @@ public final class MemberDevice extends DiskWrapper {
 
   private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
 
-  /** What was sent to a disk that works is answered in this time. */
+  /** The time within which a working disk completes its requests. */
   private static final long SOON_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** What has waited for a disk that is back is answered in this time. */
+  /** The time within which a disk that is available again completes its queued requests. */
   private static final long BACKLOG_NANOS = TimeUnit.SECONDS.toNanos(5);
 
-  /** So long a disk that is about to be removed may still keep requests waiting. */
+  /** The timeout for requests to a disk that is about to be removed. */
   private static final long DISMISSED_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
   private final DiskWatch watch;
@@ -63,10 +65,10 @@ public final class MemberDevice extends DiskWrapper {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition returned = lock.newCondition();
 
-  /** How many threads wait for requests to return. */
+  /** The number of threads that are waiting for requests to complete. */
   private final AtomicInteger waiting = new AtomicInteger();
 
-  /** Why nothing is sent to it any more; null while it is in use. Changed under the lock. */
+  /** The reason why the disk was abandoned, or null while it is in use. Changed under the lock. */
   private volatile String givenUp;
 
   private volatile String dismissal;
@@ -81,13 +83,13 @@ public final class MemberDevice extends DiskWrapper {
     this.env = env;
   }
 
-  // ---- requests
+  // ---- Requests
 
   /**
-   * A read, to be submitted.
+   * Creates a read request without submitting it.
    *
-   * @param inTime whether the caller can read another member: then the read ends with a {@link
-   *     LateException} if it takes longer than usual
+   * @param inTime whether the caller can read from another member; if so, the read ends with a
+   *     {@link LateException} if it takes longer than usual
    */
   DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
     int length = into.remaining();
@@ -102,9 +104,9 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * A write, to be submitted.
+   * Creates a write request without submitting it.
    *
-   * @param done called if it succeeds, before its caller hears of that
+   * @param done called if the write succeeds, before the caller is notified
    */
   DiskRequest writing(long offset, SentBytes bytes, Set<WriteOption> options, Runnable done) {
     ByteBuffer copy = null;
@@ -116,12 +118,17 @@ public final class MemberDevice extends DiskWrapper {
     return new DiskRequest.Write(this, offset, bytes, copy, options, done);
   }
 
-  /** That is not the disk's fault. */
+  /** Logs a failed buffer allocation, which does not count as a disk error. */
   private void noMemory(int bytes, OutOfMemoryError e) {
-    LOG.log(Level.WARNING, "{0}: no memory for a copy of {1} bytes: {2}", name(), bytes, e);
+    LOG.log(
+        Level.WARNING,
+        "{0}: no memory for a copy of a request''s {1} bytes: {2}",
+        name(),
+        bytes,
+        e);
   }
 
-  /** A flush, to be submitted. */
+  /** Creates a flush request without submitting it. */
   DiskRequest flushing() {
     return new DiskRequest.Flush(this);
   }
@@ -131,7 +138,10 @@ public final class MemberDevice extends DiskWrapper {
     read(offset, into, false);
   }
 
-  /** As {@link #reading}, and waits; nothing is read if it is late. */
+  /**
+   * Performs a {@linkplain #reading read request} and waits for it. If the read is late, the buffer
+   * is left unchanged.
+   */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     if (into.hasRemaining()) {
       reading(offset, into, inTime).carryOut(Submissions.ofThread().orElse(null));
@@ -181,7 +191,10 @@ public final class MemberDevice extends DiskWrapper {
     new DiskRequest.Other(this, change, task).carryOut(null);
   }
 
-  /** None is longer than the pool's buffers. */
+  /**
+   * Returns the disk's block sizes, with the maximum request size limited to the pool's largest
+   * buffer.
+   */
   @Override
   public BlockSizes blockSizes() {
     BlockSizes sizes = device.blockSizes();
@@ -190,11 +203,16 @@ public final class MemberDevice extends DiskWrapper {
         : new BlockSizes(sizes.minimum(), sizes.preferred(), AlignedBuffers.LARGEST);
   }
 
-  // ---- for a request
+  // ---- Methods used by DiskRequest
 
-  /** The one way to the disk: see {@link DiskRequest#submit}. */
+  /**
+   * Sends a request to the disk. All requests pass through this method; see {@link
+   * DiskRequest#submit}.
+   */
   void submit(DiskRequest request, @Nullable Batch batch, boolean waits) {
-    detector.sent(request); // first: giveUp sees the request, or this sees that it is given up
+    // This comes first, so that either the request is abandoned with the disk or the check below
+    // fails.
+    detector.sent(request);
     String reason = givenUp;
     if (reason != null) {
       boolean awaited = detector.withdrawn(request);
@@ -209,10 +227,14 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  /** Whether the request begins when the batch is submitted. */
+  /**
+   * Tries to add the request to the batch, and returns whether it will start when the batch is
+   * submitted.
+   */
   private boolean joins(DiskRequest request, @Nullable Batch batch, boolean waits) {
     try {
-      watch.look(this); // first: what the batch has stays there if anything is thrown
+      // This comes first, because a request stays in the batch if an exception is thrown later.
+      watch.look(this);
       if (batch != null && request.start(batch)) {
         return true;
       }
@@ -220,25 +242,33 @@ public final class MemberDevice extends DiskWrapper {
         batch.onSubmit(request::toThread);
         return true;
       }
-    } catch (RuntimeException | Error e) { // no memory, say; the try on a thread will show
-      LOG.log(Level.WARNING, "{0}: a request was not started: {1}", name(), e);
+    } catch (RuntimeException
+        | Error e) { // For example, memory ran out. The retry on a thread determines the result.
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot start a request asynchronously, retrying on a thread: {1}",
+          name(),
+          e);
     }
     return false;
   }
 
-  /** All threads may be waiting for requests, so a caller that waits does without one. */
+  /**
+   * Runs the request on an I/O thread, or on the waiting caller's thread if none is available. All
+   * threads may be blocked on other requests.
+   */
   private void runSoon(DiskRequest request, @Nullable Batch batch) {
     try {
       env.io().execute(request);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       if (batch != null) {
-        batch.submit(); // other disks do not wait for this one
+        batch.submit(); // Requests to other disks must not wait for this disk.
       }
       request.run();
     }
   }
 
-  /** The disk itself, which may keep its caller for ever. */
+  /** Returns the underlying disk, whose methods may block indefinitely. */
   BlockDevice unguarded() {
     return device;
   }
@@ -247,7 +277,7 @@ public final class MemberDevice extends DiskWrapper {
     return env;
   }
 
-  /** As {@link DiskWatch#threads}. */
+  /** Returns the counter from {@link DiskWatch#threads}. */
   AtomicInteger threads() {
     return watch.threads();
   }
@@ -256,7 +286,7 @@ public final class MemberDevice extends DiskWrapper {
     watch.reads().took(nanos);
   }
 
-  /** The disk has answered; returns whether somebody still waited for it. */
+  /** Records the completion of a request, and returns whether a caller was still waiting for it. */
   boolean answered(DiskRequest request) {
     boolean awaited = detector.answered(request);
     if (lagging) {
@@ -266,7 +296,7 @@ public final class MemberDevice extends DiskWrapper {
     return awaited;
   }
 
-  /** Nobody is to wait for it any more; returns whether somebody did. */
+  /** Marks a request as abandoned, and returns whether a caller was waiting for it. */
   boolean left(DiskRequest request) {
     return detector.left(request);
   }
@@ -286,7 +316,7 @@ public final class MemberDevice extends DiskWrapper {
     return new DeviceException(IoFailure.TIMEOUT, name() + ": " + reason);
   }
 
-  // ---- what the array does with the disk
+  // ---- Methods used by the array
 
   /** Passes the shutdown announcements of the disk's server to the array from now on. */
   public void followShutdowns() {
@@ -309,7 +339,10 @@ public final class MemberDevice extends DiskWrapper {
     return stopping;
   }
 
-  /** An announced shutdown counts, so that the disk is neither relied on nor re-added. */
+  /**
+   * Returns the disk's current fault, if any. An announced shutdown counts as a fault, so that the
+   * disk is neither relied on nor re-added.
+   */
   @Override
   public Optional<String> trouble() {
     return stopping ? Optional.of(SERVER_STOPPING) : super.trouble();
@@ -321,9 +354,10 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * The array is about to go on without it: as soon as it keeps a request waiting it is given up.
+   * Announces that the array is about to continue without this disk. The disk is then abandoned as
+   * soon as it delays a request.
    *
-   * @param cause for people; null if it stays after all
+   * @param cause the human-readable reason, or null if the disk stays in use after all
    */
   public void dismiss(@Nullable String cause) {
     dismissal = cause;
@@ -333,7 +367,7 @@ public final class MemberDevice extends DiskWrapper {
     return dismissal != null;
   }
 
-  /** Requests that wait for the device, and all later ones, get an error at once. */
+  /** Abandons the disk. Pending requests and all later requests fail immediately. */
   public void giveUp(String reason) {
     lock.lock();
     try {
@@ -350,7 +384,7 @@ public final class MemberDevice extends DiskWrapper {
     leaveBehind();
   }
 
-  /** A wait for this node's I/O to return need not include what was sent to this disk. */
+  /** Excludes the requests sent to this disk from any wait for this node's I/O to drain. */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();
@@ -362,9 +396,9 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Requests are sent to it again.
+   * Reinstates an abandoned disk, so that requests are sent to it again.
    *
-   * @throws ArrayException if something that was sent before may still reach the disk
+   * @throws ArrayException if an earlier write may still reach the disk
    */
   public void takeBack() throws IOException {
     lock.lock();
@@ -379,7 +413,10 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  /** Lock held. Whether nothing is out, or so soon. */
+  /**
+   * Waits up to {@code nanos} for a count of requests in flight to reach zero, and returns whether
+   * it did. The caller holds the lock.
+   */
   private boolean returns(IntSupplier out, long nanos) throws InterruptedIOException {
     long end = env.ticker().read() + nanos;
     waiting.incrementAndGet();
@@ -401,7 +438,10 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  /** Why it cannot be taken back, if something that was sent to it may still change it. */
+  /**
+   * Returns the error that prevents the disk from being reinstated, if an earlier write may still
+   * modify it.
+   */
   public Optional<ArrayException> stillOut() {
     return detector.changes() > 0 || isInDoubt() ? Optional.of(writesOut()) : Optional.empty();
   }
@@ -414,22 +454,26 @@ public final class MemberDevice extends DiskWrapper {
                     + " may still execute; try again when the server has been responding for"
                     + " 10 s")
                 .formatted(name())
-            : "%s: %d writes that were sent to it before have not returned, and could still change it; try again when the disk has answered them"
+            : ("%s: %d writes that were sent to it before have not returned, and could"
+                    + " still modify the disk; try again when the disk has completed them")
                 .formatted(name(), changes);
     return ArrayException.failed(what, new WritesOutException(name()));
   }
 
-  /** Whether anything that was sent to it has had no answer, or may still change it. */
+  /** Returns whether any request is still in flight or may still modify the disk. */
   public boolean owesAnswers() {
     return detector.out() > 0 || isInDoubt();
   }
 
-  /** Whether it has answered everything, or does in some seconds, is connected, and is wanted. */
+  /**
+   * Returns whether the disk is connected, is not about to be removed, and completes all its
+   * requests within a few seconds.
+   */
   public boolean hasAnswered() {
     return isConnected() && haveReturned() && !isDismissed();
   }
 
-  /** Whether everything has returned from a disk that is in use, or does in some seconds. */
+  /** Returns whether the disk is in use and completes all its requests within a few seconds. */
   private boolean haveReturned() {
     lock.lock();
     try {
@@ -441,22 +485,28 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  /** Whether nothing speaks against a request to it. */
+  /** Returns whether the disk is in use, connected and responsive. */
   public boolean isAnswering() {
     return !isGivenUp() && !isSilent() && isConnected();
   }
 
-  /** Whether somebody waits for it that has to, and it answers nothing. */
+  /** Returns whether a caller is waiting for the disk and the disk is not responding. */
   public boolean isSilent() {
     return detector.isSilentFor(DISMISSED_NANOS);
   }
 
-  /** Whether a read is out that took too long: until it returns, others are better asked. */
+  /**
+   * Returns whether a late read is still in flight. Until it completes, reads should go to other
+   * members.
+   */
   public boolean isLagging() {
     return lagging;
   }
 
-  /** Waits for changes unless the device is given up, and for nothing else that lasts. */
+  /**
+   * Closes the disk. Waits for writes and flushes unless the disk has been abandoned, and only
+   * briefly for any other request.
+   */
   @Override
   public void close() throws IOException {
     if (awaitChanges()) {
@@ -467,9 +517,10 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Waits for changes unless the device is given up, and for nothing else that lasts.
+   * Waits for writes and flushes unless the disk has been abandoned, and briefly for any other
+   * request.
    *
-   * @return whether all has returned
+   * @return whether all requests have completed
    */
   private boolean awaitChanges() throws InterruptedIOException {
     lock.lock();
@@ -485,13 +536,16 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  // ---- for the watch
+  // ---- Methods used by the watchdog
 
   boolean isBusy() {
     return detector.isAwaited();
   }
 
-  /** So much time has passed; not for what waits for a lease and has not been submitted. */
+  /**
+   * Advances the timers of the requests in flight. Time does not advance while requests are only
+   * waiting for the lease and have not been submitted.
+   */
   void pass(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.isUnderWay()) {
       return;
@@ -504,9 +558,9 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Why the array should not wait for it any longer, if somebody has had no answer for so long.
+   * Returns the reason to stop waiting for the disk, if it has been unresponsive for too long.
    *
-   * @param limit nanoseconds
+   * @param limit the timeout in nanoseconds
    */
   Optional<String> overdue(long limit) {
     String dismissed = dismissal;
@@ -520,7 +574,10 @@ public final class MemberDevice extends DiskWrapper {
     return Optional.of(trouble().map(trouble -> cause + "; " + trouble).orElse(cause));
   }
 
-  /** Whether somebody has waited for so long, and the session with its disk server is lost. */
+  /**
+   * Returns whether a caller has been waiting for the given time and the session with the disk
+   * server is lost.
+   */
   public boolean isUnreachableFor(long nanos) {
     return detector.isSilentFor(nanos) && sessions().flatMap(RemoteSessions::lost).isPresent();
   }
@@ -530,7 +587,7 @@ public final class MemberDevice extends DiskWrapper {
     return !(device instanceof LeasedDevice leased) || leased.hasLease();
   }
 
-  /** It stays in use all the same. */
+  /** Restarts the timeout of a disk that remains in use despite being unresponsive. */
   void forgive() {
     detector.restart();
   }

@@ -10,15 +10,18 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that logs its bad blocks: it goes around those that are known, and finds out
- * which others there are. Then it tries the known ones, unless the member has refused a write
- * before. Sectors are the array's.
+ * A write to a member that logs its bad blocks. The write skips the known bad blocks and locates
+ * any new ones. It then tries the known bad blocks, unless the member has had a write error before.
+ * Sector numbers are relative to the array.
  */
 public final class PartialWrite {
-  /** What failed is tried again in about so many parts. */
+  /** The approximate number of parts into which a failed range is split for retrying. */
   private static final int PARTS = 16;
 
-  /** A sick disk may take seconds for each part that fails, and others wait. */
+  /**
+   * The time limit for locating bad sectors. A failing disk may take seconds for each part, while
+   * other requests wait.
+   */
   private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** Writes one range. */
@@ -30,7 +33,7 @@ public final class PartialWrite {
   private final Change change;
   private final Ticker ticker;
 
-  /** The smallest part, in sectors. */
+  /** The size of the smallest part, in sectors. */
   private final long piece;
 
   private long failedAt;
@@ -47,9 +50,9 @@ public final class PartialWrite {
   }
 
   /**
-   * Writes what the member takes.
+   * Writes as much of the range as the member accepts.
    *
-   * @throws BadSectors if it did not take all that is not known to be bad
+   * @throws BadSectors if sectors that were not known to be bad could not be written
    */
   static void run(Member member, SectorRange range, Change change, Ticker ticker)
       throws IOException {
@@ -72,11 +75,11 @@ public final class PartialWrite {
       }
     }
     if (!logged.isEmpty()) {
-      member.flush(); // a place that has left the log must never show what it held before
+      member.flush(); // A sector that is removed from the log must never return its old contents.
     }
   }
 
-  /** Whether it was taken; throws if it failed for another reason than the place. */
+  /** Writes a range, and returns false on a medium error. Any other error is thrown. */
   private boolean attempt(SectorRange range) throws IOException {
     try {
       change.on(range);
@@ -114,26 +117,35 @@ public final class PartialWrite {
     refused = refused.with(BadBlockLog.of(part));
   }
 
-  /** A member that logs its bad blocks holds what it was to hold, but for these sectors. */
+  /**
+   * Signals that a member that logs its bad blocks holds all the written data except for the listed
+   * sectors.
+   */
   public static final class BadSectors extends DeviceException {
     private static final long serialVersionUID = 1L;
 
     private final transient BadBlockLog sectors;
 
     /**
-     * @param sectors of the array; those beside them count too, so that each sector is read from
-     *     the same member whatever is read with it
+     * Creates the exception.
+     *
+     * @param sectors the bad array sectors; they are rounded up to whole pieces, so that each
+     *     sector is read from the same member regardless of the request that contains it
      */
     BadSectors(Member member, BadBlockLog sectors, IOException cause) {
       super(
           IoFailure.MEDIUM,
-          "%s does not hold sectors %s: %s".formatted(member, sectors.ranges(), cause.getMessage()),
+          "%s could not store sectors %s: %s"
+              .formatted(member, sectors.ranges(), cause.getMessage()),
           cause);
       var array = new SectorRange(0, member.superblock().size());
       this.sectors = sectors.inUnitsOf(BadBlocks.PIECE_SECTORS).and(BadBlockLog.of(array));
     }
 
-    /** The sectors that a failed operation reports; empty if it failed as a whole. */
+    /**
+     * Returns the bad sectors that a failed operation reports, or an empty log if the whole
+     * operation failed.
+     */
     public static BadBlockLog of(Legs.Failure failure) {
       return failure.cause() instanceof BadSectors bad ? bad.sectors : BadBlockLog.EMPTY;
     }

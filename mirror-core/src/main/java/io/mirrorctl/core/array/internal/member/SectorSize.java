@@ -16,11 +16,14 @@ public record SectorSize(int bytes, Source source) {
 
   /** How the superblocks record a sector size. */
   public enum Source {
-    /** It is in md's {@code logical_block_size}, which Linux rejects before version 6.19. */
+    /**
+     * The size is stored in md's {@code logical_block_size} field, which Linux rejects before
+     * version 6.19.
+     */
     MD_FIELD,
-    /** It is in the {@link SuperblockExtension}, which Linux ignores. */
+    /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
-    /** It is in the extension, and was inferred from an ambiguous history. */
+    /** The size is stored in the extension, and was inferred from an ambiguous history. */
     UNCERTAIN
   }
 

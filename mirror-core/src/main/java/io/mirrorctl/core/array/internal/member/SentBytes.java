@@ -7,8 +7,9 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import java.nio.ByteBuffer;
 
 /**
- * What a write sends to members: one copy for all of them, which stays until the last request has
- * ended that may read it, also if nobody waits for that one any more.
+ * The data of a write, as one reference-counted copy that the requests to all members share. The
+ * copy is retained until the last request that may read it has completed, even if that request has
+ * been abandoned.
  *
  * <p>Threading: any thread.
  */
@@ -16,7 +17,7 @@ public final class SentBytes {
   private final ByteBuffer callers;
   private final AlignedBuffers buffers;
 
-  /** Null while there are no requests. */
+  /** The shared copy, or null while no request uses it. */
   @GuardedBy("this")
   private ByteBuffer copy;
 
@@ -27,7 +28,10 @@ public final class SentBytes {
   private boolean pinned;
 
   /**
-   * @param callers from its position to its limit; changes only when nothing more is sent of it
+   * Wraps a caller's buffer.
+   *
+   * @param callers the data, from its position to its limit; it may change only after the last
+   *     request for it has been sent
    */
   SentBytes(ByteBuffer callers, AlignedBuffers buffers) {
     this.callers = callers;
@@ -43,8 +47,8 @@ public final class SentBytes {
   }
 
   /**
-   * Copies the bytes now, so that a checksum and all members see the same ones until {@link
-   * #unpin}.
+   * Copies the bytes now, so that the checksum and all members see the same data until {@link
+   * #unpin} is called.
    */
   public synchronized void pin() {
     var _ = take();
@@ -64,9 +68,11 @@ public final class SentBytes {
   }
 
   /**
-   * The copy, to be read by one more request, which {@link #giveBack gives it back} once.
+   * Returns the shared copy for one more request, which must {@link #giveBack release} it exactly
+   * once.
    *
-   * @throws OutOfMemoryError if there is no memory for it; then there is nothing to give back
+   * @throws OutOfMemoryError if there is no memory for the copy, in which case there is nothing to
+   *     release
    */
   synchronized ByteBuffer take() {
     if (requests == 0) {
@@ -78,9 +84,9 @@ public final class SentBytes {
     return copy.duplicate();
   }
 
-  /** A request has ended for good: the disk does not read the copy for it any more. */
+  /** Releases the reference of a request for which the disk no longer reads the copy. */
   synchronized void giveBack() {
-    checkState(requests > 0, "given back more often than taken");
+    checkState(requests > 0, "the write buffer was released more often than it was acquired");
     requests--;
     if (requests == 0) {
       buffers.release(copy);

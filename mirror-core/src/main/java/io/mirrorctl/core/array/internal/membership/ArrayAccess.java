@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.membership;
 import io.mirrorctl.core.array.ArrayException;
 
 /**
- * Whether this node may write to an array.
+ * The name of an array and whether this node may write to it.
  *
  * @param name the name under which this node knows the array
  */
 public record ArrayAccess(String name, boolean isReadOnly) {
-  /** Refuses a change of an array that was assembled read-only. */
+  /** Rejects a change to an array that was assembled read-only. */
   public void checkWritable() throws ArrayException {
     if (isReadOnly) {
       throw ArrayException.failed(

@@ -19,8 +19,8 @@ import java.util.Set;
 import java.util.function.Predicate;
 
 /**
- * Members that failed and whose loss is not recorded yet. Not thread-safe: {@link MemberChanges}
- * guards it.
+ * The members that have failed and whose loss has not been recorded yet. This class is not
+ * thread-safe; {@link MemberChanges} guards it.
  */
 final class Condemned {
   private final Map<Member, Verdict> verdicts = new LinkedHashMap<>();
@@ -33,25 +33,25 @@ final class Condemned {
     return verdicts.containsKey(member);
   }
 
-  /** Whether nothing is sent to it any more. */
+  /** Returns whether no more requests are sent to the member. */
   boolean isOut(Member member) {
     Verdict verdict = verdicts.get(member);
     return verdict != null && !verdict.stays();
   }
 
-  /** Whether the set, if there is one, has another in-sync member that may be used. */
+  /** Returns whether the set, if there is one, has another in-sync member that may be used. */
   boolean othersRemain(MemberSet set, Member member) {
     return set == null
         || set.inSync().stream().anyMatch(leg -> leg.member() != member && !isOut(leg.member()));
   }
 
-  /** What is bad adds up. */
+  /** Adds a verdict for a member. Bad sectors accumulate across verdicts. */
   void add(Member member, Verdict verdict) {
     verdicts.merge(
         member, verdict, (known, next) -> next.stays() ? next.withBad(known.bad()) : next);
   }
 
-  /** Another node fails these members of the set, and records it. */
+  /** Records that another node is failing these members of the set and will record their loss. */
   void addElsewhere(MemberSet set, Set<Integer> numbers) {
     for (Leg leg : set.legs()) {
       Member member = leg.member();
@@ -65,7 +65,7 @@ final class Condemned {
     }
   }
 
-  /** The member of this number, if nothing speaks against it but that it did not answer. */
+  /** Returns the member with this number, if its only fault is that it did not respond. */
   Optional<Member> silent(int number) {
     return verdicts.entrySet().stream()
         .filter(entry -> entry.getValue().doubt() == Verdict.Doubt.SILENT)
@@ -74,13 +74,13 @@ final class Condemned {
         .findFirst();
   }
 
-  /** These are not only suspect. */
+  /** Marks the failures of these members as confirmed rather than suspected. */
   void confirm(Set<Integer> numbers) {
     verdicts.replaceAll(
         (member, verdict) -> numbers.contains(member.devNumber()) ? verdict.confirmed() : verdict);
   }
 
-  /** Requests to the disks of members that failed for all nodes are given up. */
+  /** Abandons the requests to the disks of the members that have failed for all nodes. */
   void giveUp() {
     verdicts.forEach((member, verdict) -> {
       if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
@@ -104,7 +104,7 @@ final class Condemned {
     return new Losses(ImmutableMap.copyOf(verdicts));
   }
 
-  /** A member of the set whose log has no room fails as any other. */
+  /** Fails each member of the set whose bad-block log has no room, like any other failed member. */
   void judge(MemberSet set) {
     verdicts.replaceAll((member, verdict) ->
         verdict.stays() && !member.canLog(verdict.bad()) && othersRemain(set, member)
@@ -112,16 +112,16 @@ final class Condemned {
             : verdict);
   }
 
-  /** Those that have not failed once more meanwhile. */
+  /** Removes the recorded verdicts, except for members that have failed again in the meantime. */
   void remove(Losses recorded) {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
-  /** Another node has made this set, which records some of the verdicts. */
+  /** Removes the verdicts that are recorded by a set that another node has made. */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
     boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
-    if (noneLeft) { // the last ones are never failed: their errors go to the clients
+    if (noneLeft) { // The last in-sync members are never failed; their errors go to the clients.
       next.inSync().forEach(leg -> verdicts.remove(leg.member()));
     }
   }
@@ -140,20 +140,21 @@ final class Condemned {
   }
 
   /**
-   * What becomes of a member that failed.
+   * The consequence of a member's failure.
    *
-   * @param next its state, unless it {@linkplain #stays stays}
-   * @param bad what it does not hold of the array, if it stays in sync but for that; else empty
-   * @param recordedElsewhere another node records it
+   * @param next the member's next state, unless it {@linkplain #stays stays}
+   * @param bad the sectors of the array that the member does not hold, if it otherwise stays in
+   *     sync; empty in all other cases
+   * @param recordedElsewhere whether another node records the failure
    */
   record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Doubt doubt) {
 
-    /** Whether others may reach a member that failed on this node. */
+    /** Whether other nodes may be able to reach a member that has failed on this node. */
     enum Doubt {
       NONE,
-      /** Nobody has looked yet. */
+      /** No node has checked yet. */
       UNKNOWN,
-      /** The same, and nothing speaks against the member but that it did not answer. */
+      /** No node has checked yet, and the member's only fault is that it did not respond. */
       SILENT
     }
 
@@ -161,7 +162,10 @@ final class Condemned {
       return new Verdict(next, BadBlockLog.EMPTY, false, Doubt.NONE);
     }
 
-    /** What a member becomes by a failure: a device that only lost unflushed writes is kept. */
+    /**
+     * Returns a member's state after a failure. A device that has only lost unflushed writes is
+     * kept.
+     */
     static MemberState stateAfter(Legs.Failure failure) {
       if (!failure.isLossOnly()) {
         return new MemberState.Faulty(failure.cause().getMessage());
@@ -183,27 +187,36 @@ final class Condemned {
       return new Verdict(next, bad, recordedElsewhere, Doubt.NONE);
     }
 
-    /** Whether others may be well with it. */
+    /** Returns whether the member may still work for other nodes. */
     boolean isSuspect() {
       return doubt != Doubt.NONE;
     }
 
-    /** Whether it goes on as before, but for what it logs as bad. */
+    /**
+     * Returns whether the member stays in its current state, apart from the sectors that it logs as
+     * bad.
+     */
     boolean stays() {
       return !bad.isEmpty();
     }
 
-    /** Whether it is out for all nodes, or about to be. */
+    /** Returns whether the member is out of use for all nodes, or is about to be. */
     boolean isFinal() {
       return !stays() && !isSuspect();
     }
 
-    /** Whether it goes on without writes that it had answered. */
+    /**
+     * Returns whether the member remains in use although it has lost writes that it had
+     * acknowledged.
+     */
     boolean isIncomplete() {
       return !stays() && next.receives();
     }
 
-    /** Only when no read that chose this member before is in flight any more. */
+    /**
+     * Acknowledges the member's loss of writes. Call this only when no read that selected the
+     * member earlier is still in flight.
+     */
     void acknowledgeLoss(Member member) {
       if (!stays() && !(next instanceof MemberState.Faulty)) {
         member.device().acknowledgeLoss();
@@ -211,10 +224,10 @@ final class Condemned {
     }
   }
 
-  /** Members that failed, with what becomes of them: what one change records. */
+  /** The failed members and their verdicts, as recorded by one change. */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
-    /** The set as it is when they are recorded. */
+    /** Returns the set that results from recording these losses. */
     MemberSet appliedTo(MemberSet set) {
       if (verdicts.isEmpty()) {
         return set;
@@ -228,7 +241,7 @@ final class Condemned {
               .collect(toImmutableList()));
     }
 
-    /** Members that lost writes which they had answered, and go on. */
+    /** Returns the members that have lost acknowledged writes and remain in use. */
     ImmutableSet<Member> incomplete() {
       return verdicts.entrySet().stream()
           .filter(entry -> entry.getValue().isIncomplete())
@@ -237,8 +250,8 @@ final class Condemned {
     }
 
     /**
-     * What is bad on all members of the next set is bad on none: a client that writes there finds
-     * out, and its client gets the error.
+     * Logs the bad sectors. Sectors that are bad on all members of the next set are logged on none:
+     * a write to them detects this, and its client receives the error.
      */
     void logBadBlocks(MemberSet next) {
       for (Leg leg : next.legs()) {
@@ -256,7 +269,10 @@ final class Condemned {
       });
     }
 
-    /** Only when no read that chose one of them before is in flight any more. */
+    /**
+     * Acknowledges the losses of writes. Call this only when no read that selected one of these
+     * members earlier is still in flight.
+     */
     void acknowledge() {
       verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));
     }

@@ -13,14 +13,15 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The door every member I/O passes, so that the set of members changes while none is in flight
- * (docs/protocols/array.md, A change of members).
+ * The gate that all member I/O passes, so that the set of members can change while no I/O is in
+ * flight (docs/protocols/array.md, A change of members). Each request holds a pass while it is
+ * inside the gate.
  *
- * <p>Contract: between {@link #hold} and {@link #resume} no pass is out. A pass is given back
- * before its owner waits for anything but the members it talks to.
+ * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A pass must be returned
+ * before its owner waits for anything other than the members that it accesses.
  *
- * <p>Threading: any thread. Several may hold it at a time, each for its own reason: it is open when
- * all of them have let go.
+ * <p>Threading: safe to call from any thread. Several callers may hold the gate concurrently, each
+ * for its own reason. The gate opens when all of them have released it.
  */
 public final class IoGate {
   private final Ticker ticker;
@@ -30,20 +31,20 @@ public final class IoGate {
   private int passes;
   private int holds;
 
-  /** When the first of the holds began. */
+  /** The time at which the first of the current holds began. */
   private long heldSince;
 
-  /** How many threads wait for a pass. */
+  /** The number of threads that are waiting for a pass. */
   private int waiting;
 
-  /** Why no pass is given any more; null as long as there are. */
+  /** The reason why no more passes are issued, or null while the gate is not closed. */
   private volatile String closed;
 
   public IoGate(Ticker ticker) {
     this.ticker = ticker;
   }
 
-  /** Takes a pass; waits while the gate is held. */
+  /** Takes a pass, waiting while the gate is held. */
   public void enter() throws IOException {
     lock.lock();
     try {
@@ -60,7 +61,7 @@ public final class IoGate {
     }
   }
 
-  /** Takes a pass, if none is kept back. */
+  /** Takes a pass if the gate is open, and returns whether it did. */
   public boolean tryEnter() {
     lock.lock();
     try {
@@ -74,7 +75,7 @@ public final class IoGate {
     }
   }
 
-  /** Lock held. */
+  /** Waits until the gate is no longer held. The caller must hold the lock. */
   private void awaitOpen() throws InterruptedException {
     waiting++;
     try {
@@ -86,7 +87,7 @@ public final class IoGate {
     }
   }
 
-  /** Whether no pass is given any more. */
+  /** Returns whether the gate is closed permanently. */
   public boolean isClosed() {
     return closed != null;
   }
@@ -102,7 +103,7 @@ public final class IoGate {
   public void exit() {
     lock.lock();
     try {
-      Invariant.check(passes > 0, "a pass was given back twice");
+      Invariant.check(passes > 0, "a pass was returned twice");
       if (--passes == 0) {
         drained.signalAll();
       }
@@ -111,7 +112,7 @@ public final class IoGate {
     }
   }
 
-  /** Stops new passes and returns when all that are out have come back. */
+  /** Stops issuing passes, and returns when all outstanding passes have been returned. */
   public void hold() {
     lock.lock();
     try {
@@ -124,7 +125,10 @@ public final class IoGate {
     }
   }
 
-  /** Whether somebody holds it, or waits for passes in order to. */
+  /**
+   * Returns whether a caller holds the gate, or is waiting for passes to be returned in order to
+   * hold it.
+   */
   boolean isHeld() {
     lock.lock();
     try {
@@ -134,7 +138,7 @@ public final class IoGate {
     }
   }
 
-  /** While it is held or closed: returns when all passes have come back. */
+  /** Waits until all passes have been returned. The gate must be held or closed. */
   public void awaitDrained() {
     lock.lock();
     try {
@@ -149,7 +153,7 @@ public final class IoGate {
   public void resume() {
     lock.lock();
     try {
-      Invariant.check(holds > 0, "the gate was let go twice");
+      Invariant.check(holds > 0, "the gate was released twice");
       holds--;
       open.signalAll();
     } finally {
@@ -157,7 +161,7 @@ public final class IoGate {
     }
   }
 
-  /** Whether the gate is held now, and how many requests that affects. */
+  /** Returns whether the gate is currently held, and how many requests that affects. */
   public Optional<ArrayWait> held() {
     lock.lock();
     try {
@@ -171,7 +175,10 @@ public final class IoGate {
     }
   }
 
-  /** From now on {@link #enter} fails with this reason, if it did not before; returns at once. */
+  /**
+   * Makes {@link #enter} fail with the given reason from now on, unless the gate is already closed.
+   * Returns immediately.
+   */
   public void fail(String reason) {
     lock.lock();
     try {
@@ -184,7 +191,7 @@ public final class IoGate {
     }
   }
 
-  /** From now on {@link #enter} fails; returns when no pass is out. */
+  /** Makes {@link #enter} fail from now on, and returns when no pass is outstanding. */
   public void close() {
     fail("the array is stopped");
     awaitDrained();

@@ -13,11 +13,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Has the losses of condemned members recorded, one attempt after the other, and lets writers wait
- * for that (decision 2).
+ * The driver that gets the losses of condemned members recorded, one attempt at a time, and lets
+ * writers wait for that (decision 2).
  *
- * <p>Threading: with the lock of {@link MemberChanges} held, but for {@link #isUnsettled} and
- * {@link #await}.
+ * <p>Threading: the caller must hold the lock of {@link MemberChanges}, except for {@link
+ * #isUnsettled} and {@link #await}.
  */
 final class LossRecorder {
   private final ReentrantLock lock;
@@ -28,19 +28,21 @@ final class LossRecorder {
   private final Ticker ticker;
   private volatile boolean unsettled;
 
-  /** Since when a loss is not recorded. */
+  /** The time since which a loss has been unrecorded. */
   private long unsettledSince;
 
   private boolean running;
   private long attempts;
 
-  /** Of the last attempt. */
+  /** The failure of the last attempt. */
   private @Nullable IOException failure;
 
   /**
-   * @param changes runs one change of the members after another
+   * Creates the recorder.
+   *
+   * @param changes the executor that runs changes of members sequentially
    * @param record makes the change that records all losses, on a thread of that executor
-   * @param recorded called after an attempt that has succeeded, without the lock
+   * @param recorded called without the lock after a successful attempt
    */
   LossRecorder(
       ReentrantLock lock, Executor changes, IoTask record, Runnable recorded, Ticker ticker) {
@@ -52,12 +54,12 @@ final class LossRecorder {
     this.ticker = ticker;
   }
 
-  /** See {@link MemberChanges#isUnsettled}. */
+  /** Returns whether a loss is unrecorded; see {@link MemberChanges#isUnsettled}. */
   boolean isUnsettled() {
     return unsettled;
   }
 
-  /** A member was condemned. */
+  /** Records that a member was condemned. */
   void unsettle() {
     if (!unsettled) {
       unsettledSince = ticker.read();
@@ -69,13 +71,15 @@ final class LossRecorder {
     return TimeUnit.NANOSECONDS.toMillis(ticker.read() - unsettledSince);
   }
 
-  /** All nodes go by a change, which may have left condemned members out. */
+  /**
+   * Records that all nodes have applied a change, which may not have covered all condemned members.
+   */
   void changeEnded(boolean isAnyLeft) {
     unsettled = isAnyLeft;
     changed.signalAll();
   }
 
-  /** Begins an attempt, if one is needed and none is under way. */
+  /** Starts an attempt, if one is needed and none is in progress. */
   void request() {
     if (running || !unsettled) {
       return;
@@ -84,7 +88,7 @@ final class LossRecorder {
     try {
       changes.execute(this::attempt);
     } catch (RuntimeException | OutOfMemoryError noThread) {
-      ended(new IOException("no thread for it: " + noThread, noThread));
+      ended(new IOException("cannot start a thread: " + noThread, noThread));
     }
   }
 
@@ -120,7 +124,7 @@ final class LossRecorder {
     changed.signalAll();
   }
 
-  /** See {@link MemberChanges#awaitSettled}. */
+  /** Waits until all losses are recorded; see {@link MemberChanges#awaitSettled}. */
   void await() throws IOException {
     if (!unsettled) {
       return;
@@ -128,12 +132,12 @@ final class LossRecorder {
     lock.lock();
     try {
       while (unsettled) {
-        long before = attempts; // before the request, which may fail at once
+        long before = attempts; // Read the count before the request, which may fail immediately.
         request();
         while (unsettled && (running || attempts == before)) {
           changed.await();
         }
-        if (unsettled && failure != null) { // else another member has failed since
+        if (unsettled && failure != null) { // Otherwise another member has failed in the meantime.
           boolean isGone = DeviceException.kindOf(failure) == IoFailure.GONE;
           throw new DeviceException(
               isGone ? IoFailure.GONE : IoFailure.OTHER,

@@ -36,27 +36,31 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The current {@link MemberSet} and the one way to change it (decision 2, invariants I5 and I11).
+ * The holder of the current {@link MemberSet}, and the only way to change it (decision 2,
+ * invariants I5 and I11).
  *
- * <p>One change runs after another; {@link SetCommits} makes it durable and takes it into use.
+ * <p>Changes run one at a time. {@link SetCommits} makes each change durable and activates it.
  *
- * <p>A member that failed is <em>condemned</em> at once: nothing more is sent to it, and no write
- * is acknowledged until a change has recorded its loss. {@link LossRecorder} asks for that change.
- * The last in-sync member is never condemned. {@link SilentDisks} decides about disks that only do
- * not answer.
+ * <p>A member that has failed is <em>condemned</em> immediately: no more requests are sent to it,
+ * and no write is acknowledged until a change has recorded its loss. {@link LossRecorder} requests
+ * that change. The last in-sync member is never condemned. {@link SilentDisks} decides about disks
+ * that are merely unresponsive.
  *
- * <p>Threading: any thread. A caller inside the gate must not wait here.
+ * <p>Threading: safe to call from any thread. A caller that is inside the gate must not wait here.
  */
 public final class MemberChanges {
   /** A set that is being written, and the losses that it records. */
   record Proposal(MemberSet set, Losses losses) {}
 
-  /** A change of the set; sees it without the condemned members. */
+  /**
+   * A change to the set. It receives the set with the losses of the condemned members already
+   * applied.
+   */
   @FunctionalInterface
   public interface Step {
     MemberSet apply(MemberSet set) throws IOException;
 
-    /** Numbers of members that it fails though they may be well. */
+    /** Returns the numbers of the members that this step fails even though they may be healthy. */
     default Set<Integer> failing() {
       return Set.of();
     }
@@ -70,23 +74,27 @@ public final class MemberChanges {
   private final Executor changes;
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** Guarded by lock, also against a change of the set. */
+  /** Guarded by the lock, which also guards against a change of the set. */
   private final Condemned condemned = new Condemned();
 
   private volatile MemberSet current;
 
-  /** The set whose superblocks are being written, else null; guarded by lock. */
+  /** The set whose superblocks are being written, or null. Guarded by the lock. */
   private MemberSet proposed;
 
   private final AtomicLong losses = new AtomicLong();
 
-  /** A write has not reached every member since the last change; set inside the gate. */
+  /**
+   * Whether a write has failed to reach every member since the last change. Set inside the gate.
+   */
   private volatile boolean missed;
 
   private final FailureJournal failures;
   private final ReAddAgreement agreement;
 
   /**
+   * Creates the holder with its initial set.
+   *
    * @param fillsRoles whether spares take vacant roles
    */
   public MemberChanges(
@@ -115,12 +123,15 @@ public final class MemberChanges {
     return current;
   }
 
-  /** Whether a member is condemned, or was and not all nodes go by its loss yet. */
+  /**
+   * Returns whether a member is condemned, or was condemned and not all nodes have applied its loss
+   * yet.
+   */
   public boolean isUnsettled() {
     return recorder.isUnsettled();
   }
 
-  /** No member is condemned, and no set proposed or taken into use, while it runs. */
+  /** Evaluates a query while no member can be condemned and no set can be proposed or activated. */
   <T> T locked(Supplier<T> question) {
     lock.lock();
     try {
@@ -139,37 +150,42 @@ public final class MemberChanges {
     }
   }
 
-  /** Whether nothing is sent to the member any more. */
+  /** Returns whether no more requests are sent to the member. */
   public boolean isCondemned(Member member) {
     return isUnsettled() && locked(() -> condemned.isOut(member));
   }
 
-  /** The in-sync members to which something is still sent. */
+  /** Returns the in-sync members that are not condemned. */
   public List<Leg> readable() {
     return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
   }
 
-  /** The member's leg, if it is one of those. */
+  /** Returns the member's leg if the member is in sync and not condemned. */
   public Optional<Leg> readable(Member member) {
     return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
   }
 
   /**
-   * Stops using a member; a change that records it is on its way when this returns true.
+   * Stops using a member. If this method returns true, a change that records the loss has been
+   * requested.
    *
-   * @param next what the member becomes: faulty, or recovering when its unflushed writes were lost
-   * @return false if it is the last in-sync member, which stays
+   * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
+   * @return false if the member is the last in-sync member, which remains in use
    */
   boolean condemn(Member member, MemberState next) {
     return condemn(member, next, BadBlockLog.EMPTY, FailureCause.DISK_ERROR);
   }
 
-  /** The same for a failed request; a member that logs its bad blocks may lose only those. */
+  /**
+   * Condemns the member of a failed request. A member that logs its bad blocks may lose only those
+   * blocks.
+   */
   public boolean condemn(Legs.Failure failure) {
     lock.lock();
     try {
       Member member = failure.leg().member();
-      Leg now = current.find(member).orElse(failure.leg()); // it may be filled anew since it failed
+      // The member may have started a new rebuild since it failed.
+      Leg now = current.find(member).orElse(failure.leg());
       BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
       return condemn(
           member,
@@ -182,8 +198,9 @@ public final class MemberChanges {
   }
 
   /**
-   * The error alone can mislead for a local disk. An unplugged device reports the same error as a
-   * bad sector, and a truncated file is reported as gone although it has lost data.
+   * Classifies a failure. The error alone can be misleading for a local disk. An unplugged device
+   * reports the same error as a bad sector, and a truncated file is reported as gone although it
+   * has lost data.
    */
   private static FailureCause causeOf(Legs.Failure failure) {
     Member member = failure.leg().member();
@@ -194,9 +211,14 @@ public final class MemberChanges {
     return truncated ? FailureCause.DISK_ERROR : FailureCause.of(failure.cause());
   }
 
-  /** A member that is being filled does not get these sectors of the array: nobody has them. */
+  /**
+   * Records that a member that is being rebuilt does not receive the given sectors of the array,
+   * because no member holds them.
+   */
   public void lacks(Member member, BadBlockLog sectors) {
-    var next = new MemberState.Faulty("it has no room to log what no member holds");
+    var next =
+        new MemberState.Faulty(
+            "its bad-block log has no room for the sectors that no member holds");
     boolean _ = condemn(member, next, sectors, FailureCause.SOURCE_ERRORS);
   }
 
@@ -232,22 +254,31 @@ public final class MemberChanges {
     }
   }
 
-  /** Whether no other in-sync member of the set in use may be used. Lock held. */
+  /**
+   * Returns whether no other in-sync member of the current set may be used. The caller must hold
+   * the lock.
+   */
   boolean isLast(Member member) {
     return !condemned.othersRemain(current, member);
   }
 
-  /** The same of the set whose superblocks are being written, if there is one. Lock held. */
+  /**
+   * Returns whether no other in-sync member of the proposed set, if there is one, may be used. The
+   * caller must hold the lock.
+   */
   boolean isProposedAsLast(Member member) {
     return !condemned.othersRemain(proposed, member);
   }
 
-  /** Whether the superblocks of another set are being written. Lock held. */
+  /**
+   * Returns whether the superblocks of another set are being written. The caller must hold the
+   * lock.
+   */
   boolean isProposing() {
     return proposed != null;
   }
 
-  /** The losses that are not recorded yet, if there are any. */
+  /** Returns the losses that have not been recorded yet, if there are any. */
   public Optional<ArrayWait> unrecorded() {
     return locked(() ->
         condemned.isEmpty()
@@ -256,28 +287,31 @@ public final class MemberChanges {
   }
 
   /**
-   * How often members have lost writes that they had answered, or have missed some; rises before
-   * the set changes.
+   * Returns how often members have lost acknowledged writes or have missed writes. The count
+   * increases before the set changes.
    */
   public long losses() {
     return losses.get();
   }
 
   /**
-   * A write has not reached every member that it was for. Called inside the gate, so that no change
-   * comes in between: a member that is being filled may lack the write where the copying has
-   * passed.
+   * Records that a write has not reached every member to which it was sent. Called inside the gate,
+   * so that no change can intervene: a member that is being rebuilt may lack the write in a range
+   * that has already been copied.
    */
   public void missed() {
     missed = true;
   }
 
-  /** Whether a write has not reached every member since the last change. I/O is held. */
+  /**
+   * Returns whether a write has failed to reach every member since the last change. I/O must be
+   * suspended.
+   */
   public boolean hasMissed() {
     return missed;
   }
 
-  /** Returns when no member is condemned; throws if their loss cannot be recorded. */
+  /** Waits until no member is condemned. Throws if the losses cannot be recorded. */
   public void awaitSettled() throws IOException {
     recorder.await();
   }
@@ -287,8 +321,8 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns when no log on disk calls bad what a write has made good: after a power cut that would
-   * be lost.
+   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Otherwise
+   * that write would be lost after a power failure.
    */
   public void recordMended() throws IOException {
     if (current.isAnyMended()) {
@@ -297,10 +331,11 @@ public final class MemberChanges {
   }
 
   /**
-   * Takes places out of the logs of a clustered array, on all nodes. A log without room for two
-   * ranges in place of one stays as it is.
+   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no
+   * room to split one range into two is left unchanged.
    *
-   * @param held sectors of the array that these members hold durably; the caller has their range
+   * @param held the sectors of the array that these members hold durably; the caller must hold
+   *     their range
    */
   public void unlog(Map<Member, BadBlockLog> held) throws IOException {
     Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
@@ -317,15 +352,18 @@ public final class MemberChanges {
     }
   }
 
-  /** Makes one change; returns when it is durable and in use. Not to be called inside the gate. */
+  /**
+   * Makes one change, and returns when it is durable and active. Must not be called inside the
+   * gate.
+   */
   public MemberSet change(Step step) throws IOException {
     return change(step, () -> false);
   }
 
   /**
-   * The same, unless there is nothing to do.
+   * Makes one change, unless there is nothing to do.
    *
-   * @param isDone asked while no other node can change the set
+   * @param isDone evaluated while no other node can change the set
    */
   public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
     return inSequence(() -> transact(step, isDone));
@@ -357,29 +395,31 @@ public final class MemberChanges {
     }
   }
 
-  /** On the thread that makes changes. */
+  /** Makes one change on the thread that runs the changes. */
   MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
     MemberSet made = commits.make(step, isDone);
     vacant.requestFilling();
     return made;
   }
 
-  /** The roles that no member fills. */
+  /** Returns the handler for the roles that no member fills. */
   public VacantRoles vacant() {
     return vacant;
   }
 
-  /** How the set is written, also what other nodes have made of it. */
+  /** Returns the component that writes the set and adopts the changes of other nodes. */
   public SetCommits commits() {
     return commits;
   }
 
   /**
-   * A change has come to its end on all nodes: I/O runs again. Only now may writes be acknowledged
-   * that a removed member lacks: before, other nodes could still go on with that member.
+   * Resumes I/O after a change has completed on all nodes. Only now may writes that a removed
+   * member lacks be acknowledged, because until then other nodes could still continue with that
+   * member.
    */
   public void resume() {
-    for (Leg leg : current.inSync()) { // as the node has written that made the change
+    for (Leg leg :
+        current.inSync()) { // Match the superblocks that the node that made the change has written.
       leg.member().superblock(leg.member().superblock().settled());
     }
     update(() -> {
@@ -392,7 +432,10 @@ public final class MemberChanges {
     gate.resume();
   }
 
-  /** From here until the proposal is dropped its last in-sync member cannot be condemned. */
+  /**
+   * Proposes the next set. Until the proposal is dropped, its last in-sync member cannot be
+   * condemned.
+   */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
     try {
@@ -410,9 +453,10 @@ public final class MemberChanges {
   }
 
   /**
-   * The superblocks of the members show this set now.
+   * Activates a set that the superblocks of the members now record.
    *
-   * @return its in-sync members if all of them were given up meanwhile: then it is not used
+   * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
+   *     the set is not activated
    */
   List<Legs.Failure> use(MemberSet next) {
     lock.lock();
@@ -428,17 +472,20 @@ public final class MemberChanges {
     }
   }
 
-  /** The proposal is in use, or will not be made. */
+  /** Clears the proposal, which is now active or will not be made. */
   void dropProposal() {
     update(() -> proposed = null);
   }
 
-  /** The superblocks record these losses. */
+  /** Removes the losses that the superblocks now record. */
   void recorded(Losses recorded) {
     update(() -> condemned.remove(recorded));
   }
 
-  /** Goes by a set that another node has made; answers with its members that are condemned here. */
+  /**
+   * Adopts a set that another node has made, and returns those of its members that are condemned on
+   * this node.
+   */
   List<Leg> follow(MemberSet next) {
     List<Leg> spared;
     lock.lock();
@@ -454,24 +501,30 @@ public final class MemberChanges {
     return spared;
   }
 
-  /** Numbers of the members that are condemned and do not stay in sync. */
+  /** Returns the numbers of the members that are condemned and do not stay in sync. */
   Set<Integer> condemnedNumbers() {
     return numbers(verdict -> !verdict.stays());
   }
 
-  /** The same without members that may be well on other nodes. */
+  /**
+   * Returns the numbers of the condemned members that do not stay in sync, excluding those that may
+   * be healthy on other nodes.
+   */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
   }
 
-  /** Numbers of members that failed here and may be well on other nodes. */
+  /**
+   * Returns the numbers of the members that have failed on this node and may be healthy on other
+   * nodes.
+   */
   Set<Integer> suspects() {
     return numbers(Verdict::isSuspect);
   }
 
   /**
-   * Whether a member that is suspect for its silence alone has answered everything by now. That may
-   * take some seconds.
+   * Returns whether a member that is suspect only because it was unresponsive has now completed all
+   * its requests. This may take several seconds.
    */
   public boolean isBack(int number) {
     return locked(() -> condemned.silent(number))
@@ -479,7 +532,7 @@ public final class MemberChanges {
         .isPresent();
   }
 
-  /** These members are not only suspect: requests to them are given up. */
+  /** Confirms the failure of these members, and abandons the requests to them. */
   void confirm(Set<Integer> numbers) {
     update(() -> {
       condemned.confirm(numbers);
@@ -487,7 +540,7 @@ public final class MemberChanges {
     });
   }
 
-  /** What the next change has to record. */
+  /** Returns the losses that the next change has to record. */
   Losses unrecordedLosses() {
     return locked(condemned::losses);
   }
@@ -496,12 +549,15 @@ public final class MemberChanges {
     return locked(() -> condemned.numbers(wanted));
   }
 
-  /** No in-sync member could do what was asked: perhaps the fault is on this node. */
+  /**
+   * Reports that no in-sync member could execute a request, which may indicate a fault on this
+   * node.
+   */
   public void allFailed() {
     cluster.allFailed();
   }
 
-  /** Other nodes fail these members, and record it. */
+  /** Condemns members that other nodes are failing and whose loss those nodes record. */
   public void condemnNumbers(Set<Integer> numbers) {
     update(() -> {
       condemned.addElsewhere(current, numbers);
@@ -512,13 +568,19 @@ public final class MemberChanges {
     });
   }
 
-  /** Members that are still condemned after another node's change are removed by a change here. */
+  /**
+   * Requests a change on this node that removes the members that are still condemned after another
+   * node's change.
+   */
   public void settleLeftOver() {
     update(recorder::request);
     vacant.requestFilling();
   }
 
-  /** As {@link #condemn}; a member that was to be kept and fails again is faulty. */
+  /**
+   * Condemns a member like {@link #condemn}. A member that was to be kept and fails again becomes
+   * faulty.
+   */
   boolean condemnOnceMore(Legs.Failure failure) {
     Member member = failure.leg().member();
     lock.lock();

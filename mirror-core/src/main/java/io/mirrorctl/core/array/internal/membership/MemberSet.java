@@ -22,8 +22,9 @@ import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Which disks are members, and in which state, at one value of the superblock's events. Immutable:
- * a change of anything here is a new set, switched to while no I/O is in flight (invariant I11).
+ * An immutable snapshot of an array's members and their states at one event count of the
+ * superblock. Any change produces a new set, which is activated while no I/O is in flight
+ * (invariant I11).
  */
 public final class MemberSet {
   public static final int MAX_MEMBERS = 8;
@@ -68,7 +69,7 @@ public final class MemberSet {
     return raidDisks;
   }
 
-  /** Array size in sectors. */
+  /** Returns the size of the array in sectors. */
   public long sizeSectors() {
     return sizeSectors;
   }
@@ -77,12 +78,15 @@ public final class MemberSet {
     return events;
   }
 
-  /** Members that take every write. */
+  /** Returns the members that receive every write. */
   public ImmutableList<Leg> receiving() {
     return receiving;
   }
 
-  /** Whether a write that these members have is on all that take it. */
+  /**
+   * Returns whether a write that the given members have completed has reached all receiving
+   * members.
+   */
   public boolean isOnAll(Set<Member> done) {
     for (Leg leg : receiving) {
       if (!done.contains(leg.member())) {
@@ -92,7 +96,7 @@ public final class MemberSet {
     return true;
   }
 
-  /** Whether a log on disk calls bad what a write has made good. */
+  /** Returns whether a bad-block log on disk still lists sectors that a write has repaired. */
   public boolean isAnyMended() {
     for (Leg leg : inSync) {
       if (leg.member().isMended()) {
@@ -102,14 +106,17 @@ public final class MemberSet {
     return false;
   }
 
-  /** Members that take every write and did not in this earlier set. */
+  /** Returns the members that receive every write and did not in the given earlier set. */
   public List<Leg> receivingFirst(MemberSet before) {
     return receiving.stream()
         .filter(leg -> before.find(leg.member()).filter(Leg::receives).isEmpty())
         .toList();
   }
 
-  /** Disks that were not in this earlier set, and members that begin to take writes. */
+  /**
+   * Returns the disks that were not in the given earlier set, and the members that start receiving
+   * writes.
+   */
   List<Member> incoming(MemberSet before) {
     List<Leg> first = receivingFirst(before);
     return legs.stream()
@@ -118,32 +125,35 @@ public final class MemberSet {
         .toList();
   }
 
-  /** Members that may be read. */
+  /** Returns the members that may be read. */
   public ImmutableList<Leg> inSync() {
     return inSync;
   }
 
-  /** Members that are being filled. */
+  /** Returns the members that are being rebuilt. */
   public ImmutableList<Leg> recovering() {
     return filter(Leg::isRecovering);
   }
 
-  /** Members that take every write, and spares. */
+  /** Returns the members that receive every write, and the spares. */
   public ImmutableList<Leg> notFaulty() {
     return filter(leg -> !leg.isFaulty());
   }
 
-  /** That of an in-sync member: it says what holds for the array. */
+  /** Returns the superblock of an in-sync member, which is authoritative for the array. */
   public Superblock superblock() {
     return inSync.getFirst().member().superblock();
   }
 
-  /** Whether every role is in sync and nobody is being filled: only then may bits be cleared. */
+  /**
+   * Returns whether every role is in sync and no member is being rebuilt. Only then may bitmap bits
+   * be cleared.
+   */
   public boolean isComplete() {
     return complete;
   }
 
-  /** Whether some role has neither an in-sync member nor one that is being rebuilt. */
+  /** Returns whether some role has neither an in-sync member nor a member that is being rebuilt. */
   public boolean hasVacantRole() {
     return receiving.stream().map(Leg::role).distinct().count() < raidDisks;
   }
@@ -157,9 +167,9 @@ public final class MemberSet {
   }
 
   /**
-   * Those of these sectors that no in-sync member has good data for.
+   * Returns those of the given sectors for which no in-sync member has valid data.
    *
-   * @param but a member that does not count; or null
+   * @param but a member to ignore, or null
    */
   public BadBlockLog lost(BadBlockLog sectors, Member but) {
     BadBlockLog lost = sectors;
@@ -169,15 +179,15 @@ public final class MemberSet {
     return lost;
   }
 
-  /** Whether this in-sync member has good data that no other one has. */
+  /** Returns whether the given in-sync member has valid data that no other member has. */
   public boolean isOnlyHolder(Leg leg) {
     BadBlockLog elsewhere = lost(BadBlockLog.of(new SectorRange(0, sizeSectors)), leg.member());
     return leg.isInSync() && !elsewhere.without(leg.member().badAmong(elsewhere)).isEmpty();
   }
 
   /**
-   * These sectors cut around bad blocks, so that each part is read from one member and a member has
-   * all of it or none.
+   * Splits the sectors at the boundaries of bad blocks, so that each part is read from one member
+   * and each member holds either all of a part or none of it.
    */
   public List<SectorRange> alike(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());
@@ -187,12 +197,12 @@ public final class MemberSet {
     return first(other -> other == member);
   }
 
-  /** The disk with this UUID, in whatever state. */
+  /** Returns the disk with the given UUID, in any state. */
   public Optional<Leg> find(UUID device) {
     return first(member -> member.uuid().equals(device));
   }
 
-  /** The first disk with this number, in whatever state. */
+  /** Returns the first disk with the given number, in any state. */
   public Optional<Leg> withNumber(int number) {
     return first(member -> member.devNumber() == number);
   }
@@ -201,7 +211,7 @@ public final class MemberSet {
     return legs.stream().filter(leg -> wanted.test(leg.member())).findFirst();
   }
 
-  /** Whether the disk with this UUID is one of them. */
+  /** Returns whether the set contains the disk with the given UUID. */
   public boolean has(UUID device) {
     return find(device).isPresent();
   }
@@ -210,7 +220,10 @@ public final class MemberSet {
     return new MemberSet(next, raidDisks, sizeSectors, events);
   }
 
-  /** The same set with one member in another state; its place in the list stays. */
+  /**
+   * Returns this set with one member in a different state. The member keeps its position in the
+   * list.
+   */
   public MemberSet with(Member member, UnaryOperator<Leg> change) {
     return withLegs(
         legs.stream()
@@ -218,7 +231,7 @@ public final class MemberSet {
             .collect(toImmutableList()));
   }
 
-  /** A spare takes each role that nobody fills. */
+  /** Returns this set with a spare assigned to each vacant role. */
   MemberSet withRolesFilled() {
     MemberSet filled = this;
     for (int role = 0; role < raidDisks; role++) {

@@ -14,19 +14,23 @@ import java.util.concurrent.Executor;
 import java.util.stream.Stream;
 
 /**
- * Disks that the array has let go of while something that was sent to them was still out: it could
- * land on them after they have come back, so they do not come back before. Threading: any thread.
+ * The disks that the array has removed while requests to them were still in flight. Those requests
+ * could take effect after a disk has been added again, so a disk is not accepted until they have
+ * completed. Threading: safe to call from any thread.
  */
 public final class RemovedDisks {
   private final List<Member> members = new ArrayList<>();
 
-  /** The disk is no member any more: it is closed. */
+  /** Records that a disk is no longer a member, and closes it. */
   public void letGo(Member member) throws IOException {
     add(member);
     member.close();
   }
 
-  /** The same for a caller that cannot wait until the disk is closed. */
+  /**
+   * Records that a disk is no longer a member, and closes it in the background, for a caller that
+   * cannot wait.
+   */
   public void letGoLater(Member member, Executor io) {
     add(member);
     io.execute(() -> IoTask.closeQuietly(member::close, member.disk()));
@@ -39,7 +43,9 @@ public final class RemovedDisks {
     member.device().leaveBehind();
   }
 
-  /** A disk of this set, or a removed one, that what was sent to it may still change. */
+  /**
+   * Returns a disk of the given set, or a removed disk, that requests in flight may still modify.
+   */
   public synchronized Optional<Member> stillOut(MemberSet set) {
     return Stream.concat(set.legs().stream().map(Leg::member), members.stream())
         .filter(member -> member.device().stillOut().isPresent())
@@ -47,9 +53,10 @@ public final class RemovedDisks {
   }
 
   /**
-   * Refuses such a disk, by its name or by what its superblock says.
+   * Refuses a disk that requests in flight may still modify, identifying it by its name or by its
+   * superblock.
    *
-   * @param uuid of the device; null if it has none
+   * @param uuid the device UUID, or null if the disk has none
    */
   public synchronized void check(BlockDevice disk, UUID uuid) throws ArrayException {
     for (Member member : List.copyOf(members)) {

@@ -23,44 +23,48 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 
 /**
- * How a set of members is made durable on all of them and taken into use (decision 2, invariants I5
- * and I11): the bitmap's header takes the new events, I/O is held, the superblocks with these
- * events are made durable on every member that stays, the new set is taken into use, I/O runs
- * again. A member that fails on the way is taken out in the same change, which then starts again.
+ * The protocol that makes a set of members durable on all of them and activates it (decision 2,
+ * invariants I5 and I11). The new event count is stored in the bitmap's header, I/O is suspended,
+ * superblocks with that event count are made durable on every remaining member, the new set is
+ * activated, and I/O resumes. A member that fails in the process is removed in the same change,
+ * which then starts again.
  *
- * <p>Threading: one change at a time, by {@link MemberChanges}.
+ * <p>Threading: {@link MemberChanges} runs one change at a time.
  */
 public final class SetCommits {
 
-  /** How a change looks to the rest of the array. */
+  /** The interface through which a change affects the rest of the array. */
   public interface Durability {
-    /** What the bitmap is like for an array of this size. */
+    /** Returns the bitmap geometry for an array of the given size. */
     BitmapGeometry bitmap(long sectors);
 
-    /** Stores the events in this node's bitmap header; runs before I/O is held. */
+    /** Stores the event count in this node's bitmap header. Runs before I/O is suspended. */
     void prepare(long events) throws IOException;
 
     /**
-     * Writes what members have to hold before any superblock has the next events; answers with the
-     * members that could not be written.
+     * Writes the data that members must hold before any superblock has the next event count, and
+     * returns the members that could not be written.
      *
-     * @param incomplete members that go on without something that was written
+     * @param incomplete the members that remain in use although they lack a write
      */
     List<Legs.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete);
 
-    /** Writes superblocks; answers with the members that could not be written. */
+    /** Writes the superblocks, and returns the members that could not be written. */
     List<Legs.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
-    /** All nodes go by the set: the superblocks say which members are out. */
+    /** Makes the superblocks record which members are out, once all nodes have adopted the set. */
     List<Legs.Failure> conclude(MemberSet set);
 
-    /** Whether the last in-sync member can be written again, as it only lost unflushed writes. */
+    /**
+     * Returns whether the last in-sync member can be written again, because it has only lost
+     * unflushed writes.
+     */
     boolean goesOn(Legs.Failure last);
 
     /**
-     * The set was switched; I/O is still held.
+     * Reports that the set has been switched. I/O is still suspended.
      *
-     * @param incomplete members that lost writes which they had answered
+     * @param incomplete the members that have lost acknowledged writes
      */
     void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
   }
@@ -70,16 +74,19 @@ public final class SetCommits {
   private final ClusterPort cluster;
   private volatile Durability durability;
 
-  /** The highest events that any superblock may have; used by one change at a time. */
+  /** The highest event count that any superblock may have. Used by one change at a time. */
   private volatile long newestEvents;
 
   /** Whether a disk may record a change that did not take effect. */
   private volatile boolean halfDone;
 
-  /** What asks members while I/O is held on all nodes, which wait for that. */
+  /**
+   * The number of operations that access members while I/O is suspended on all nodes, and for which
+   * those nodes are waiting.
+   */
   private final AtomicInteger urgent = new AtomicInteger();
 
-  /** Those of them that read what others have written. */
+  /** The number of those operations that read what other nodes have written. */
   private final AtomicInteger readings = new AtomicInteger();
 
   SetCommits(MemberChanges members, IoGate gate, ClusterPort cluster) {
@@ -89,12 +96,15 @@ public final class SetCommits {
     this.newestEvents = members.current().events();
   }
 
-  /** To be called before the first change. */
+  /** Sets the writer. Must be called before the first change. */
   public void writeBy(Durability writer) {
     durability = writer;
   }
 
-  /** A change that failed half-way is taken back: no superblock may still record it. */
+  /**
+   * Makes a change. A change that fails halfway is rolled back, so that no superblock still records
+   * it.
+   */
   MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
     try {
       return commit(step, isDone);
@@ -114,7 +124,7 @@ public final class SetCommits {
     Commit commit = new Commit(step, isDone);
     while (!commit.done) {
       gate.checkOpen();
-      if (!cluster.isShared()) { // the bitmaps of nodes that share an array lag by design
+      if (!cluster.isShared()) { // The bitmaps of nodes that share an array lag by design.
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
@@ -123,7 +133,7 @@ public final class SetCommits {
     return members.current();
   }
 
-  /** One attempt after another to make a change, each with higher events. */
+  /** A series of attempts to make a change, each with a higher event count. */
   private final class Commit implements ClusterPort.SetChange {
     private final MemberChanges.Step step;
     private final BooleanSupplier isDone;
@@ -178,7 +188,10 @@ public final class SetCommits {
           .toList();
     }
 
-    /** A spare carries no claim, so that another array may have taken its disk. */
+    /**
+     * Verifies that each activated spare is still the same disk. A spare has no ownership record,
+     * so another array may have taken its disk.
+     */
     private void checkSpares(MemberSet before, MemberSet next) throws IOException {
       for (Leg leg : cluster.isShared() ? next.receivingFirst(before) : List.<Leg>of()) {
         Member member = leg.member();
@@ -186,12 +199,12 @@ public final class SetCommits {
             before.find(member).filter(one -> one.state() instanceof MemberState.Spare).isPresent();
         if (wasSpare
             && !Candidate.read(member.device()).superblock().deviceUuid().equals(member.uuid())) {
-          throw ArrayException.failed(member + " is another disk by now");
+          throw ArrayException.failed(member + " is now another disk");
         }
       }
     }
 
-    /** Without the locks, as a step may look at its disk. */
+    /** Computes the next set without holding the locks, because a step may read its disk. */
     private MemberSet next() throws IOException {
       Losses lost = members.unrecordedLosses();
       return members.vacant().filledIn(step.apply(lost.appliedTo(members.current())));
@@ -206,7 +219,7 @@ public final class SetCommits {
             .filter(member -> !next.has(member.uuid()))
             .map(Member::devNumber)
             .collect(toImmutableSet());
-      } catch (IOException notPossible) { // incoming() has reported it
+      } catch (IOException notPossible) { // incoming() has already reported the failure.
         return Set.of();
       }
     }
@@ -218,7 +231,7 @@ public final class SetCommits {
         return sectors == members.current().sizeSectors()
             ? Optional.empty()
             : Optional.of(durability.bitmap(sectors));
-      } catch (IOException notPossible) { // incoming() has reported it
+      } catch (IOException notPossible) { // incoming() has already reported the failure.
         return Optional.empty();
       }
     }
@@ -232,7 +245,7 @@ public final class SetCommits {
     @Override
     public void tooSmall(int slot, int number) {
       Optional<String> disk = members.current().withNumber(number).map(leg -> leg.member().disk());
-      refused(slot, disk.orElse("member " + number) + " is too small there");
+      refused(slot, disk.orElse("member " + number) + " is too small on that node");
     }
 
     @Override
@@ -285,19 +298,25 @@ public final class SetCommits {
     }
   }
 
-  /** Events that no superblock has had; later writes with other events get higher ones. */
+  /**
+   * Returns an event count that no superblock has had. Later writes with other event counts get
+   * higher ones.
+   */
   public long nextEvents() {
     long next = newestEvents + 1;
     newestEvents = next;
     return next;
   }
 
-  /** Something that all nodes wait for, as I/O is held; it asks members. */
+  /**
+   * An operation that accesses members while I/O is suspended, so that all nodes are waiting for
+   * it.
+   */
   public interface Urgent<T> {
     T run() throws IOException;
   }
 
-  /** Members that do not answer it in time are given up. */
+  /** Runs an urgent operation. Members that do not respond in time are abandoned. */
   <T> T urgently(Urgent<T> work) throws IOException {
     urgent.incrementAndGet();
     try {
@@ -312,8 +331,8 @@ public final class SetCommits {
   }
 
   /**
-   * As {@link #urgently}, and the last member with all data is given up, too: others can do without
-   * this node.
+   * Runs an operation like {@link #urgently}, but also abandons the last member that has all data,
+   * because the other nodes can continue without this node.
    */
   public <T> T reading(Urgent<T> work) throws IOException {
     readings.incrementAndGet();
@@ -329,11 +348,11 @@ public final class SetCommits {
   }
 
   /**
-   * All nodes go by the set, and I/O is still held everywhere: lets the superblocks say which
-   * members are out.
+   * Makes the superblocks record which members are out. All nodes have adopted the set, and I/O is
+   * still suspended everywhere.
    *
-   * @return empty if they do; else a member failed on the way and was taken out by another change,
-   *     by which all nodes have to go before this is called again
+   * @return empty on success; otherwise a member failed in the process and was removed by another
+   *     change, which all nodes must adopt before this method is called again
    */
   public Optional<ClusterPort.Committed> conclude() throws IOException {
     List<Legs.Failure> failures = urgently(() -> durability.conclude(members.current()));
@@ -345,7 +364,10 @@ public final class SetCommits {
     return Optional.of(committed());
   }
 
-  /** I/O is held on all nodes until the superblocks agree (invariant I5). */
+  /**
+   * Retries a change until the superblocks agree. I/O remains suspended on all nodes until then
+   * (invariant I5).
+   */
   private void makeDurable(MemberChanges.Step wanted) throws IOException {
     boolean agree = false;
     while (!agree) {
@@ -353,7 +375,10 @@ public final class SetCommits {
     }
   }
 
-  /** Whether the change is durable and in use; if not, a member failed that is condemned now. */
+  /**
+   * Makes one attempt, and returns whether the change is durable and active. If not, a member has
+   * failed and is now condemned.
+   */
   private boolean attempt(MemberChanges.Step step) throws IOException {
     MemberSet before = members.current();
     MemberChanges.Proposal proposal = members.propose(step, newestEvents + 1);
@@ -363,7 +388,8 @@ public final class SetCommits {
       proposal.losses().acknowledge();
       halfDone = true;
       failures = durability.introduce(before, next, proposal.losses().incomplete());
-      if (failures.isEmpty()) { // else these events stay free, and no member lags by two
+      if (failures
+          .isEmpty()) { // Otherwise this event count stays unused, so that no member lags by two.
         newestEvents = next.events();
         failures = durability.writeSuperblocks(before, next);
       }
@@ -390,10 +416,11 @@ public final class SetCommits {
   }
 
   /**
-   * Another node has made a change, which the members' superblocks show. I/O is held.
+   * Adopts a change that another node has made and that the members' superblocks show. I/O must be
+   * suspended.
    *
-   * @return members to which nothing was sent since they were condemned, and which stay all the
-   *     same
+   * @return the members that have received no requests since they were condemned, but remain in the
+   *     set nevertheless
    */
   public List<Leg> adopt(MemberSet next) {
     MemberSet before = members.current();
@@ -403,7 +430,10 @@ public final class SetCommits {
     return spared.stream().filter(leg -> !members.isCondemned(leg.member())).toList();
   }
 
-  /** Makes the set as it is durable once more, with higher events. I/O is held everywhere. */
+  /**
+   * Makes the current set durable again, with a higher event count. I/O must be suspended on all
+   * nodes.
+   */
   public ClusterPort.Committed rewrite() throws IOException {
     Commit commit = new Commit(set -> set, () -> false);
     ClusterPort.Committed committed = commit.commit();

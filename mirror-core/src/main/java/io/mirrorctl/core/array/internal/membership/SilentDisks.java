@@ -18,13 +18,13 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Decides about members whose disks do not answer, or are known to be gone.
+ * The policy for members whose disks are unresponsive or are known to be gone.
  *
- * <p>A disk that has answered nothing for long fails for all nodes, even if others reach it: what
- * is out there could change it at any later time. But a remote disk is more likely to be cut off
- * from this node alone, so other nodes are asked.
+ * <p>A disk that has not responded for a long time is failed for all nodes, even if other nodes can
+ * reach it, because the requests in flight could modify it at any later time. A remote disk,
+ * however, is more likely to be cut off from this node alone, so the other nodes are asked first.
  *
- * <p>Threading: any thread; one {@link #look} after another.
+ * <p>Threading: safe to call from any thread, but calls to {@link #look} must not overlap.
  */
 public final class SilentDisks {
   private final IoGate gate;
@@ -33,7 +33,7 @@ public final class SilentDisks {
   private final MemberChanges members;
   private final ClusterPort cluster;
 
-  /** Since when members have had no connection while another was well. */
+  /** The time since which each member has had no connection while another member was healthy. */
   private Map<Member, Long> away = Map.of();
 
   public SilentDisks(
@@ -46,8 +46,8 @@ public final class SilentDisks {
   }
 
   /**
-   * The disk has answered nothing for long. The last in-sync member is waited for; but not when the
-   * array is closed.
+   * Handles a disk that has not responded for a long time. The array waits for the last in-sync
+   * member, unless the array is being closed.
    */
   public void judge(MemberDevice device, String cause) {
     boolean stays = !fail(device, cause);
@@ -55,19 +55,20 @@ public final class SilentDisks {
       device.giveUp(cause);
     }
     if (cluster.isShared() && (!stays || gate.isHeld())) {
-      device.hurry(); // a node that keeps others waiting for 35 s halts
+      device.hurry(); // A node that keeps other nodes waiting for 35 s halts.
     }
   }
 
   /**
-   * Fails the member of a silent disk.
+   * Fails the member of an unresponsive disk.
    *
-   * @return false if it is the last in-sync member, or all others are known to be gone: it stays,
-   *     but other nodes are not kept waiting for it
+   * @return false if it is the last in-sync member or all other members are known to be gone; the
+   *     member then remains, but other nodes are not kept waiting for it
    */
   private boolean fail(MemberDevice device, String cause) {
     if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
-      device.giveUp(cause); // without the lock: a change that asks this disk may have it
+      // Do not take the lock, because a change that is accessing this disk may hold it.
+      device.giveUp(cause);
       return true;
     }
     return members.locked(() -> fail(legOf(device), device, cause));
@@ -75,7 +76,8 @@ public final class SilentDisks {
 
   private boolean fail(Optional<Leg> leg, MemberDevice device, String cause) {
     if (leg.filter(this::isOnlyProposedAsLast).isPresent()) {
-      device.giveUp(cause); // the change fails by it, and the set stays that has another
+      // This makes the change fail, so the current set, which has another member, remains.
+      device.giveUp(cause);
       return true;
     }
     boolean suspect = cluster.checksPaths() && !device.isDismissed() && device.isRemote();
@@ -90,10 +92,12 @@ public final class SilentDisks {
         return false;
       }
       if (!suspect) {
-        members.confirm(Set.of(member.devNumber())); // it may have failed by an error before
+        // The member may already have failed with an error.
+        members.confirm(Set.of(member.devNumber()));
       }
     }
-    // the superblocks being written say that it is out; else other nodes may count on the disk
+    // The superblocks being written record that the disk is out. Otherwise other nodes may still
+    // rely on it.
     if (leg.isEmpty()
         || leg.get().isFaulty()
         || members.isProposing()
@@ -107,7 +111,7 @@ public final class SilentDisks {
     return members.current().first(member -> member.device() == device);
   }
 
-  /** Whether it is in sync and in use, and not the last such member. */
+  /** Returns whether the member is in sync and in use, and is not the last such member. */
   private boolean isOneOfSeveral(Leg leg) {
     return leg.isInSync() && !members.isCondemned(leg.member()) && !members.isLast(leg.member());
   }
@@ -117,8 +121,8 @@ public final class SilentDisks {
   }
 
   /**
-   * Whether it counts as the last member, as all others with the data are known to be gone: none of
-   * them could record its loss.
+   * Returns whether the member counts as the last one, because all other members with the data are
+   * known to be gone and none of them could record its loss.
    */
   private boolean isAwayWithAll(Leg leg) {
     Member member = leg.member();
@@ -129,19 +133,19 @@ public final class SilentDisks {
     return stays;
   }
 
-  /** Whether another in-sync member is in use and has no known trouble. */
+  /** Returns whether another in-sync member is in use and has no known fault. */
   private boolean isAnyWellBut(Member member) {
     return members.readable().stream()
         .anyMatch(leg -> leg.member() != member && leg.member().device().trouble().isEmpty());
   }
 
   /**
-   * Fails members that are known to be gone, also while no client uses the array. It does so only
-   * while another in-sync member is well: that member has to record the loss. So an idle array
-   * outlasts an outage of all its disk servers.
+   * Fails members that are known to be gone, even while no client uses the array. It does so only
+   * while another in-sync member is healthy, because that member has to record the loss. An idle
+   * array therefore survives an outage of all its disk servers.
    *
-   * <p>A disk without a connection is not read. The read would fail it much later, when the other
-   * members may be away too.
+   * <p>A disk without a connection is not read. The read would fail the disk much later, when the
+   * other members may be offline too.
    */
   public void look() {
     Map<Member, Long> before = away;

@@ -10,10 +10,10 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Stands between the thread that copies and the rest of the array: wakes it when there may be work,
- * and keeps it out during a change that no pass may see.
+ * The gate between the sync thread and the rest of the array. It wakes that thread when there may
+ * be work, and keeps it out during a change that no sync pass may observe.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class SyncGate {
   private final ClusterPort cluster;
@@ -23,7 +23,9 @@ public final class SyncGate {
 
   private volatile Runnable waker = () -> {};
 
-  /** So many want that no pass is under way; changed under the lock. */
+  /**
+   * The number of callers that require that no pass is in progress. Changed only under the lock.
+   */
   private final AtomicInteger holds = new AtomicInteger();
 
   /** Guarded by the lock. */
@@ -37,17 +39,17 @@ public final class SyncGate {
     waker = wake;
   }
 
-  /** Members may have come to differ, so that there is something to copy. */
+  /** Wakes the sync thread, because the members may now differ and need copying. */
   public void wake() {
     waker.run();
   }
 
-  /** See {@link SyncWork#isHeld}. */
+  /** Returns whether passes are suspended; see {@link SyncWork#isHeld}. */
   public boolean isHeld() {
     return holds.get() > 0;
   }
 
-  /** A pass begins, unless passes are held. */
+  /** Starts a pass unless passes are suspended, and returns whether it did. */
   public boolean take() {
     lock.lock();
     try {
@@ -58,7 +60,7 @@ public final class SyncGate {
     }
   }
 
-  /** The pass has ended. */
+  /** Ends the current pass. */
   public void release() {
     lock.lock();
     try {
@@ -69,7 +71,7 @@ public final class SyncGate {
     }
   }
 
-  /** Keeps passes from going on until it is closed; returns when none is under way. */
+  /** Suspends passes until the result is closed. Returns when no pass is in progress. */
   public Hold hold() {
     lock.lock();
     try {
@@ -92,18 +94,19 @@ public final class SyncGate {
     };
   }
 
-  /** Runs it while no node copies; a resync gives way. */
+  /** Runs a change while no node is copying. A running resync yields. */
   public void whileNobodyCopies(IoTask change) throws IOException {
     try (var _ = hold();
         ClusterPort.Permit _ = cluster.beginRepair()) {
       change.run();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while another node copies");
+      throw new InterruptedIOException(
+          "interrupted while waiting for another node to finish copying");
     }
   }
 
-  /** Given back by closing. */
+  /** A suspension of passes, which ends when it is closed. */
   public interface Hold extends AutoCloseable {
     @Override
     void close();

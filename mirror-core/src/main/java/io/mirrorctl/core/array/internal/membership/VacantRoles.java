@@ -5,7 +5,7 @@ import java.lang.System.Logger.Level;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** Lets spares take the roles that no member fills. */
+/** The handler that assigns spares to the roles that no member fills. */
 public final class VacantRoles {
   private static final System.Logger LOG = System.getLogger(VacantRoles.class.getName());
 
@@ -17,9 +17,11 @@ public final class VacantRoles {
   private volatile boolean ending;
 
   /**
-   * @param changes runs one change after another
-   * @param areTaken false if spares stay spares
-   * @param shared whether other nodes have the array too
+   * Creates the handler.
+   *
+   * @param changes the executor that runs changes sequentially
+   * @param areTaken false if spares remain spares
+   * @param shared whether other nodes use the array too
    */
   VacantRoles(MemberChanges members, Executor changes, boolean areTaken, boolean shared) {
     this.members = members;
@@ -28,7 +30,7 @@ public final class VacantRoles {
     this.shared = shared;
   }
 
-  /** A spare may have a role to take. */
+  /** Requests a change that activates a spare, if there is a vacant role for one. */
   void requestFilling() {
     if (isFilled()) {
       return;
@@ -40,17 +42,17 @@ public final class VacantRoles {
       attempts.decrementAndGet();
       LOG.log(
           Level.WARNING,
-          "cannot activate a spare for a vacant role: no thread for it: {0}",
+          "cannot activate a spare for a vacant role: cannot start a thread: {0}",
           noThread);
     }
   }
 
-  /** Whether a spare may be about to take a role. */
+  /** Returns whether a spare may be about to take a role. */
   public boolean areBeingFilled() {
     return attempts.get() > 0;
   }
 
-  /** The array is about to be closed: no spare takes a role any more. */
+  /** Stops activating spares, because the array is about to be closed. */
   public void end() {
     ending = true;
   }
@@ -73,9 +75,9 @@ public final class VacantRoles {
   }
 
   /**
-   * The set with its roles filled by a change that is made for something else. Beside other nodes
-   * spares only come in by a change of their own: a node that does not reach the spare may refuse
-   * it, and nothing else is to depend on that.
+   * Returns the set with its vacant roles filled, as part of a change that is made for another
+   * reason. In a clustered array, spares are activated only by a dedicated change, because a node
+   * that cannot reach the spare may refuse it, and no other change should depend on that.
    */
   MemberSet filledIn(MemberSet set) {
     return areTaken && !shared ? set.withRolesFilled() : set;

@@ -17,9 +17,10 @@ import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 
 /**
- * Another bitmap on the members of an array that is being stopped. An array that has a bitmap loses
- * it first, and gets the other one at its next stop: the two would lie in the same place. The slots
- * are written before the superblocks that refer to them; the superblocks decide.
+ * The replacement of the bitmap on the members of an array that is being stopped. An array that has
+ * a bitmap first loses it and gets the new one at its next stop, because both would occupy the same
+ * location. The slots are written before the superblocks that refer to them, and the superblocks
+ * are authoritative.
  */
 public final class BitmapChange {
   private final NextBitmap next;
@@ -30,7 +31,7 @@ public final class BitmapChange {
     this.geometry = geometry;
   }
 
-  /** Looks whether there is room for it on all members. */
+  /** Plans the change, and checks that all members have room for the new bitmap. */
   public static BitmapChange plan(NextBitmap next, MemberSet set) throws ArrayException {
     long sectors = set.sizeSectors();
     if (next.kind() == BitmapKind.NONE) {
@@ -48,7 +49,7 @@ public final class BitmapChange {
     for (Leg leg : set.legs()) {
       if (!change.hasRoom(leg)) {
         throw ArrayException.failed(
-            "%s has no room for a bitmap of %d slots with chunks of %d bytes before its data; take larger chunks"
+            "%s has no room for a bitmap of %d slots with chunks of %d bytes before its data; use larger chunks"
                 .formatted(leg.member(), next.slots(), chunk));
       }
       if (!leg.member().badBlocks().isEmpty() && change.isOverLog(leg.member().superblock())) {
@@ -75,7 +76,10 @@ public final class BitmapChange {
     return geometry.isSupported() && area(own).range().end() + claims <= own.dataOffset();
   }
 
-  /** Linux keeps no such log on clustered arrays. */
+  /**
+   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no such log on
+   * clustered arrays.
+   */
   private boolean isOverLog(Superblock own) {
     long log = own.superOffset() + own.bblogOffset();
     return own.bblogSize() > 0
@@ -84,9 +88,10 @@ public final class BitmapChange {
   }
 
   /**
-   * Writes the slots of a member, and makes its superblock refer to them from its next write on.
+   * Writes the slots of a member, and makes its superblock refer to them from its next write
+   * onward.
    *
-   * @param clean whether all members are equal; else every bit of the first slot is set
+   * @param clean whether all members are identical; otherwise every bit of the first slot is set
    */
   void write(Member member, MemberSet set, boolean clean) throws IOException {
     Superblock own = member.superblock();

@@ -12,20 +12,20 @@ import io.mirrorctl.core.format.SuperblockRead;
 import io.mirrorctl.core.format.content.ForeignData;
 import java.io.IOException;
 
-/** Whether a member's device still leads to the member's disk. Only reads. */
+/** A read-only check of whether a member's device still refers to the member's disk. */
 public final class DiskProof {
   private DiskProof() {}
 
-  /** Whether both superblocks are of one disk, in whatever state. */
+  /** Returns whether both superblocks belong to the same disk, in any state. */
   static boolean isSameDisk(Superblock one, Superblock other) {
     return one.setUuid().equals(other.setUuid()) && one.deviceUuid().equals(other.deviceUuid());
   }
 
   /**
-   * Reads the disk of a member that is to come back.
+   * Reads the disk of a member that is to be re-added.
    *
-   * @throws ArrayException if the device holds anything else, which stays as it is, or if the disk
-   *     cannot be a member as it is
+   * @throws ArrayException if the device holds anything else, which is left unchanged, or if the
+   *     disk cannot be a member in its current state
    */
   public static Candidate read(Member member, MemberSet set) throws IOException {
     BlockDevice device = member.device();
@@ -37,9 +37,9 @@ public final class DiskProof {
       return Candidate.of(device, metadata);
     }
     throw ArrayException.refused(
-        ("%s is not the disk that it was: it has %s; if disks were swapped, reconnect"
-                + " the correct one. If this is its replacement, use add instead of re-add;"
-                + " its current contents are then lost")
+        ("%s is not the expected disk: it has %s; if disks were swapped, reconnect the"
+                + " correct one. If this is its replacement, use add instead of re-add; its"
+                + " current contents are then lost")
             .formatted(member.disk(), contents(device, read, set)));
   }
 
@@ -50,7 +50,9 @@ public final class DiskProof {
         : ForeignData.find(device).orElse("no data");
   }
 
-  /** What a disk has in the place of a superblock, for people. */
+  /**
+   * Returns a human-readable description of what a disk holds in place of the expected superblock.
+   */
   static String describe(SuperblockRead read, MemberSet set) {
     if (read.examinable().isEmpty()) {
       return read instanceof SuperblockRead.Corrupt

@@ -10,7 +10,9 @@ import io.mirrorctl.core.format.Trace;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
-/** Writes a bitmap slot in which no bit, or every bit, is set; not flushed. */
+/**
+ * A writer for bitmap slots in which either no bit or every bit is set. The writes are not flushed.
+ */
 public final class EmptySlot {
   private static final int PAGE_BYTES = BitmapGeometry.PAGE_BYTES;
   private static final byte ALL_CLEAR = 0;
@@ -32,7 +34,7 @@ public final class EmptySlot {
   /**
    * Writes all slots of a new bitmap.
    *
-   * @param clean whether the members are equal; else every bit of the first slot is set
+   * @param clean whether the members are identical; otherwise every bit of the first slot is set
    */
   public static void writeAll(
       BlockDevice device, BitmapArea area, BitmapHeader header, boolean clean) throws IOException {

@@ -28,29 +28,36 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The disks that an array expects where it writes. Whatever answers after a connection was lost has
- * to {@linkplain MemberProof prove} that it is the disk, or the array counts it as away. Disks of
- * this host have no connection, and are {@linkplain #check looked at} now and then: another file
- * may have been copied over one, or a volume may have got other storage.
+ * The disks that an array expects to find behind the devices to which it writes. After a lost
+ * connection, the device that responds must {@linkplain MemberProof prove} that it is the expected
+ * disk; otherwise the array treats the disk as offline. Local disks have no connection, and are
+ * {@linkplain #check checked} periodically, because another file may have been copied over one, or
+ * a volume may have been given different storage.
  *
- * <p>Threading: any thread. No lock is held while a disk is read.
+ * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
 public final class ExpectedDisks {
   private static final System.Logger LOG = System.getLogger(ExpectedDisks.class.getName());
 
-  /** So often a disk of this host is looked at, at most. */
+  /** The minimum interval between brief checks of a local disk. */
   private static final long LOOK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** Longer than a node takes to give up an array of which it has lost a disk. */
+  /**
+   * How long a disk may lack the writes of other nodes. This is longer than a node takes to abandon
+   * an array of which it has lost a disk.
+   */
   private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
-  /** By what a disk is judged. */
+  /** How thoroughly a disk is checked. */
   public enum Look {
-    /** What this node has written there; not if it was looked at a moment ago. */
+    /** Checks what this node has written to the disk, unless the disk was checked a moment ago. */
     BRIEF,
-    /** Also what other nodes write, if that has been missing for long. */
+    /**
+     * Also checks what other nodes write, but reports it only once it has been missing for a long
+     * time.
+     */
     PATIENT,
-    /** Also what other nodes write: it does not come to a copy. */
+    /** Also checks what other nodes write, because their writes do not reach a copy of the disk. */
     CLOSE
   }
 
@@ -77,16 +84,16 @@ public final class ExpectedDisks {
   }
 
   /**
-   * Expects this disk at the far end of the device from now on, also if its superblock is yet to be
-   * written: a connection that is lost before ends what is being done with the disk.
+   * Starts expecting the given disk behind the device, even if its superblock has yet to be
+   * written. A connection that is lost before then ends the operation on the disk.
    *
-   * @param uuid the disk's own
+   * @param uuid the disk's device UUID
    */
   public void add(BlockDevice device, UUID uuid) {
     if (device instanceof VolatileDevice disk) {
       var expected = new Expected(device.name(), uuid, disk.isRemote());
       MemberSet set = members.current();
-      all.keySet().removeIf(other -> !set.has(other)); // they have left the array
+      all.keySet().removeIf(other -> !set.has(other)); // These disks have left the array.
       all.put(uuid, expected);
       disk.admitBy(expected);
     }
@@ -96,9 +103,10 @@ public final class ExpectedDisks {
   }
 
   /**
-   * The same for a member whose superblock was read: the connection may have changed since.
+   * Starts expecting a member whose superblock has been read, and verifies it, because the
+   * connection may have changed since.
    *
-   * @throws ArrayException if another disk is there now
+   * @throws ArrayException if a different disk is there now
    */
   public void add(Member member) throws ArrayException {
     add(member.device(), member.uuid());
@@ -110,7 +118,7 @@ public final class ExpectedDisks {
     try {
       other = proof.other(member.device(), member.uuid(), true);
     } catch (IOException e) {
-      return; // the array deals with a disk that cannot be read
+      return; // The array itself handles a disk that cannot be read.
     }
     if (other.isPresent()) {
       throw ArrayException.failed(
@@ -120,10 +128,10 @@ public final class ExpectedDisks {
   }
 
   /**
-   * The listeners get the reason why the array has to end here.
+   * Sets the listeners that receive the reason why the array must stop on this node.
    *
-   * @param taken somebody else has it in use
-   * @param lastIsLost another disk has come in the place of the last member with all data
+   * @param taken called if another process has the array in use
+   * @param lastIsLost called if a different disk has replaced the last member that has all data
    */
   public void whenLost(Consumer<String> taken, Consumer<String> lastIsLost) {
     whenTaken = taken;
@@ -131,17 +139,18 @@ public final class ExpectedDisks {
   }
 
   /**
-   * As {@link #check(Leg, Look)}, before a write of metadata: that may be the first after a rest.
+   * Performs a brief {@link #check(Leg, Look)} before a metadata write, which may be the first
+   * write after an idle period.
    */
   public void check(Leg leg) throws DeviceException {
     check(leg, Look.BRIEF);
   }
 
   /**
-   * Looks whether a disk of this host is still the member, and fails the member if not. One that
-   * cannot be read passes: the array deals with it.
+   * Checks whether a local disk is still the member, and fails the member if it is not. A disk that
+   * cannot be read passes, because the array itself handles it.
    *
-   * @throws DeviceException if it is another disk
+   * @throws DeviceException if it is a different disk
    */
   public void check(Leg leg, Look how) throws DeviceException {
     Expected expected = all.get(leg.member().uuid());
@@ -153,7 +162,8 @@ public final class ExpectedDisks {
       return;
     }
     var cause =
-        new DeviceException(IoFailure.GONE, "another disk is there, with " + other.contents());
+        new DeviceException(
+            IoFailure.GONE, "another disk is at this address, with " + other.contents());
     String reason = "%s has %s".formatted(leg.member(), other.contents());
     if (other.isTaken()) {
       whenTaken.accept(reason);
@@ -163,7 +173,10 @@ public final class ExpectedDisks {
     throw cause;
   }
 
-  /** Members in whose place another disk answers, until their server has them again. */
+  /**
+   * Returns the members at whose address a different disk responds, until their server has the
+   * correct disk again.
+   */
   public List<ArrayWait> waits() {
     MemberSet set = members.current();
     return all.values().stream()
@@ -178,7 +191,7 @@ public final class ExpectedDisks {
         .toList();
   }
 
-  /** Another disk at a member's address, since when by the ticker. */
+  /** A different disk at a member's address, with the ticker time at which it was first seen. */
   private record Found(String disk, String contents, long since) {}
 
   private final class Expected implements VolatileDevice.Admission {
@@ -188,7 +201,10 @@ public final class ExpectedDisks {
     private volatile @Nullable Found found;
     private volatile long lookedAt = ticker.read();
 
-    /** Since when only what other nodes write has been missing; null if it is not. */
+    /**
+     * The time since which only the writes of other nodes have been missing, or null if they are
+     * not missing.
+     */
     private volatile @Nullable Long laggingSince;
 
     Expected(String name, UUID uuid, boolean isRemote) {
@@ -232,7 +248,7 @@ public final class ExpectedDisks {
       Optional<Stranger> other = proof.other(disk, uuid, true);
       note(other);
       if (other.isPresent()) {
-        throw new WrongDiskException("another disk answers, with " + other.get().contents());
+        throw new WrongDiskException("another disk responds, with " + other.get().contents());
       }
     }
 

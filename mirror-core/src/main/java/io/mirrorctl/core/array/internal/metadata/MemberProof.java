@@ -25,12 +25,12 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * Judges by its superblock and bitmap whether a disk is the member that an array means. Only reads,
- * and holds no lock meanwhile.
+ * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an
+ * array expects. It only reads, and holds no lock while doing so.
  *
- * <p>A member in use must have the newest events, and the newest {@link Trace} of each slot: an
- * older state, put back from a snapshot, lacks writes. Of a disk that is out of use only the UUIDs
- * count, as it is filled when it comes back.
+ * <p>A member in use must have the latest event count and the latest {@link Trace} of each slot,
+ * because an older state that was restored from a snapshot lacks writes. For a disk that is out of
+ * use only the UUIDs matter, because it is rebuilt when it returns.
  */
 public final class MemberProof {
   private final MemberChanges members;
@@ -40,9 +40,11 @@ public final class MemberProof {
   private final boolean isAlone;
 
   /**
-   * @param bitmap of this node's slot
-   * @param isShared whether other nodes may write, too
-   * @param isAlone whether nobody else may
+   * Creates the check.
+   *
+   * @param bitmap the bitmap of this node's slot
+   * @param isShared whether other nodes may write too
+   * @param isAlone whether no other node may write
    */
   public MemberProof(
       MemberChanges members,
@@ -58,29 +60,30 @@ public final class MemberProof {
   }
 
   /**
-   * What a disk is instead of the member.
+   * The way in which a disk differs from the expected member.
    *
-   * @param contents for people
-   * @param isTaken it is the member, and somebody else has the array in use
-   * @param isByOthers only what other nodes have written is missing there: it may be the member
-   *     while one of them is giving it up
+   * @param contents a human-readable description
+   * @param isTaken whether the disk is the member, but another process has the array in use
+   * @param isByOthers whether only writes of other nodes are missing, in which case the disk may be
+   *     the member while one of those nodes is abandoning it
    */
   record Stranger(String contents, boolean isTaken, boolean isByOthers) {
     private static Stranger olderState(boolean isByOthers) {
       return new Stranger(
-          "an older state of itself, as if put back from a snapshot", false, isByOthers);
+          "an older state of itself, as if restored from a snapshot", false, isByOthers);
     }
   }
 
   /**
-   * What a disk is instead of the member; empty if it is the member.
+   * Returns how a disk differs from the expected member, or an empty result if it is the member.
    *
-   * @param closely whether the traces of other nodes count, too, if the array is shared
+   * @param closely whether the traces of other nodes are checked too, if the array is clustered
    * @throws IOException if that cannot be determined
    */
   Optional<Stranger> other(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
     Optional<Stranger> first = find(disk, uuid, closely);
-    return first.isEmpty() ? first : find(disk, uuid, closely); // it may just have been written
+    // Check again, because the disk may just have been written.
+    return first.isEmpty() ? first : find(disk, uuid, closely);
   }
 
   private Optional<Stranger> find(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
@@ -90,16 +93,18 @@ public final class MemberProof {
         set.legs().stream()
             .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
             .findFirst();
-    Optional<Superblock> known = used.map(leg -> leg.member().superblock()); // first: it may change
+    // Read this first, because it may change.
+    Optional<Superblock> known = used.map(leg -> leg.member().superblock());
     SuperblockRead read;
     try {
       read = MemberMetadata.readSuperblock(disk);
       if (read instanceof SuperblockRead.Corrupt) {
-        read = MemberMetadata.readSuperblock(disk); // another node may just have been writing it
+        // Another node may just have been writing the superblock.
+        read = MemberMetadata.readSuperblock(disk);
       }
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM && hasBitmapOf(array, disk, uuid, set)) {
-        return Optional.empty(); // a bad sector makes no stranger of it
+        return Optional.empty(); // A bad sector does not make it a different disk.
       }
       throw e;
     }
@@ -113,7 +118,10 @@ public final class MemberProof {
     }
     if (isAlone && used.get().member().isBehind(own.get())) {
       return Optional.of(
-          new Stranger("changes by somebody else, who has used the array meanwhile", true, false));
+          new Stranger(
+              "changes by another node or program that has used the array in the meantime",
+              true,
+              false));
     }
     if (own.get().events() < known.get().events() || isFilledLess(own.get(), known.get())) {
       return Optional.of(Stranger.olderState(false));
@@ -125,13 +133,14 @@ public final class MemberProof {
   }
 
   private static boolean isFilledLess(Superblock found, Superblock known) {
-    return found.events() == known.events() // else it may be filled anew from the beginning
+    return found.events()
+            == known.events() // Otherwise the rebuild may have restarted from the beginning.
         && found.has(Feature.RECOVERY_OFFSET)
         && known.has(Feature.RECOVERY_OFFSET)
         && found.recoveryOffset() < known.recoveryOffset();
   }
 
-  /** Whether the bitmap is there that the disk has beside its superblock. */
+  /** Returns whether the disk has the array's bitmap next to its superblock. */
   private static boolean hasBitmapOf(UUID array, BlockDevice disk, UUID uuid, MemberSet set)
       throws IOException {
     Optional<Superblock> own =
@@ -149,7 +158,7 @@ public final class MemberProof {
         && valid.header().uuid().equals(array);
   }
 
-  /** The slot of a node that has left a trace on all members but not on this disk. */
+  /** Returns the slot of a node whose trace is on all members but not on this disk. */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
@@ -159,7 +168,8 @@ public final class MemberProof {
       return Optional.empty();
     }
     Trace left = bitmap.trace();
-    // first, as what a node writes next has come to all members before
+    // Read these first, because a node writes its next trace only after the previous one has
+    // reached all members.
     long[] least =
         closely && isShared ? onAll(member, geometry) : new long[bitmap.header().slots()];
     least[slot] = Math.max(least[slot], left.number());
@@ -170,7 +180,7 @@ public final class MemberProof {
       }
     }
     return lacking.filter(_ ->
-        !members.isCondemned(member) // else it has missed pages, and that is known
+        !members.isCondemned(member) // Otherwise the member is already known to have missed pages.
             && bitmap.geometry().equals(geometry));
   }
 
@@ -182,7 +192,7 @@ public final class MemberProof {
       its = readTrace(disk::read, found, geometry, of);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM) {
-        return false; // a bad sector makes no stranger of it
+        return false; // A bad sector does not make it a different disk.
       }
       throw e;
     }
@@ -190,7 +200,8 @@ public final class MemberProof {
   }
 
   /**
-   * For each slot the trace that all members have, by one that can be asked at once; 0 for none.
+   * Returns, for each slot, the trace that all members have, or 0 for none. It is read from a
+   * member that responds immediately.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];
@@ -205,7 +216,7 @@ public final class MemberProof {
           }
           return least;
         } catch (IOException e) {
-          Arrays.fill(least, 0); // the next member may answer
+          Arrays.fill(least, 0); // The next member may respond.
         }
       }
     }

@@ -28,7 +28,10 @@ import java.util.Set;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 
-/** What a change of the member set means for the rest of the array. */
+/**
+ * Applies a change of the member set to the rest of the array: it writes the bitmap slots and
+ * superblocks, and publishes the resulting events.
+ */
 public final class SetSwitch implements SetCommits.Durability {
   private final ArrayAccess access;
   private final BitmapKind kind;
@@ -123,7 +126,10 @@ public final class SetSwitch implements SetCommits.Durability {
     return !writes.lose(last);
   }
 
-  /** At the array's last change. */
+  /**
+   * Writes a pending change of the bitmap kind, which happens at the array's last change before it
+   * stops.
+   */
   private List<Legs.Failure> changeBitmap(MemberSet next) {
     Optional<BitmapChange> change = superblocks.bitmapChange();
     if (change.isEmpty() || change.get().kind() == kind) {
@@ -135,7 +141,7 @@ public final class SetSwitch implements SetCommits.Durability {
 
   private List<Legs.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (kind == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
-      Set<Integer> others = cluster.otherSlots(); // whose nodes write their own
+      Set<Integer> others = cluster.otherSlots(); // The nodes of these slots write their own.
       List<Legs.Failure> failures =
           Legs.run(
               next.receiving(),
@@ -148,7 +154,7 @@ public final class SetSwitch implements SetCommits.Durability {
       }
     }
     if (!cluster.isShared()) {
-      return List.of(); // done when the recovery begins
+      return List.of(); // The slot is written when the rebuild begins.
     }
     Set<Integer> inUse = cluster.otherSlots();
     List<Leg> first = next.receivingFirst(before);
@@ -163,7 +169,8 @@ public final class SetSwitch implements SetCommits.Durability {
     if (first) {
       storage.introduce(member, bitmap, Optional.of(inUse));
     } else {
-      // it may have bits that were cleared while nothing was sent to it, and lack others
+      // The member may have bits that were cleared while it received no writes, and may lack
+      // others.
       storage.vacate(member, bitmap.header(), inUse);
       member.exclusively(() -> storage.introduce(member, bitmap, Optional.empty()));
     }
@@ -214,7 +221,8 @@ public final class SetSwitch implements SetCommits.Durability {
       case MemberState.Spare _ -> {}
       case MemberState.Recovering recovering -> {
         if ((recovering.byBitmap() || leg.member().resumeOffset() > 0)
-            && !cluster.isShared()) { // else the node that copies does so, of all slots
+            && !cluster
+                .isShared()) { // In a clustered array, the copying node does this for all slots.
           bitmap.markDirtyNeeded();
         }
         events.accept(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));

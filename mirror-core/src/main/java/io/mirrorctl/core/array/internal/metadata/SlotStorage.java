@@ -32,9 +32,9 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * One slot's bitmap area on the members: every page goes to all members that receive writes, and is
- * durable on those that remain when the call returns. An array without a bitmap, and one that is
- * only read, keeps its bits in memory.
+ * The on-disk storage of one slot's bitmap. Every page is written to all members that receive
+ * writes, and is durable on the remaining members when the call returns. An array that has no
+ * bitmap or is read-only keeps its bits in memory.
  */
 public final class SlotStorage implements BitmapStorage {
   private final MemberWrites writes;
@@ -59,17 +59,17 @@ public final class SlotStorage implements BitmapStorage {
     this.inMemory = inMemory;
   }
 
-  /** The check fails if another disk has come in the place of a member. */
+  /** Sets the check that fails if a different disk has taken the place of a member. */
   public void checkDisksBy(Legs.LegOperation check) {
     look = check;
   }
 
-  /** The task writes what else has to be durable before bits are cleared. */
+  /** Sets the task that writes anything else that must be durable before bits are cleared. */
   public void beforeFlush(IoTask task) {
     beforeFlush = task;
   }
 
-  /** This node's own. */
+  /** Returns the number of this node's slot. */
   public int slot() {
     return slot;
   }
@@ -82,7 +82,8 @@ public final class SlotStorage implements BitmapStorage {
   public void writePages(List<BitmapPage> pages) throws IOException {
     if (!inMemory) {
       writes.toReceivers(leg -> {
-        look.on(leg); // the first write after a rest comes here before it writes
+        // The first write after an idle period passes through here before it writes data.
+        look.on(leg);
         Member member = leg.member();
         member.exclusively(() -> writePages(member, pages));
       });
@@ -120,8 +121,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Writes the first page to one member as it is at the moment, so that it makes no difference. To
-   * be called {@code Member.exclusively}.
+   * Rewrites the current first page on one member, which changes nothing. Must be called within
+   * {@code Member.exclusively}.
    */
   public void writeFirstPage(Member member, WriteIntentBitmap bitmap) throws IOException {
     if (inMemory) {
@@ -132,14 +133,14 @@ public final class SlotStorage implements BitmapStorage {
     writePages(member, List.of(new BitmapPage(0, image)));
   }
 
-  /** From now on this node answers for the slots of all others too, which are empty. */
+  /** Makes this node responsible for all other slots too, which are empty. */
   public void ownAllSlots() {
     ownsAll = true;
   }
 
   /**
-   * Empties the slots of other nodes on members that are being filled, if this node answers for
-   * them: what was there when a member joined means nothing.
+   * Clears the other nodes' slots on members that are being rebuilt, if this node is responsible
+   * for those slots. The contents that a member had when it joined are meaningless.
    */
   public void writeVacantSlots(BitmapHeader own) throws IOException {
     if (inMemory || !ownsAll || own.slots() == 1) {
@@ -154,11 +155,11 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Gives a member that begins to receive its copy of this node's slot, and of all others if asked.
-   * I/O is held.
+   * Writes this node's slot, and optionally all other slots, to a member that starts receiving
+   * writes. I/O must be held.
    *
-   * @param inUse the slots of other nodes, which they write once more; empty if nothing else is to
-   *     be written
+   * @param inUse the slots of other nodes, which those nodes write again later; empty to write only
+   *     this node's slot
    */
   public void introduce(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
       throws IOException {
@@ -176,9 +177,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Empties the slots that no node writes on a member that is not in sync. They get the traces of
-   * the in-sync members, without which the member would look like a snapshot after its next
-   * failure.
+   * Clears the unused slots on a member that is not in sync. The slots receive the traces of the
+   * in-sync members, without which the member would look like a snapshot after its next failure.
    *
    * @param inUse the slots of other nodes
    */
@@ -194,7 +194,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * An error of an in-sync member must not fail the new one. It only costs a full rebuild later.
+   * Reads the highest traces of the in-sync members. A read error on such a member must not fail
+   * the new member; it only costs a full rebuild later.
    */
   private Trace[] inSyncTraces(int slots) {
     var traces = new Trace[slots];
@@ -213,8 +214,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Records a new array size in the slots that no node writes; their bits stay, as a dead node may
-   * have left some. I/O is held.
+   * Records a new array size in the unused slots. Their bits are preserved, because a dead node may
+   * have left some. I/O must be held.
    *
    * @param inUse the slots of other nodes
    */
@@ -237,8 +238,9 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Another node's slot as an in-sync member has it. That node writes it anew when it hears of the
-   * member, but one that is about to leave with bits set does nothing more than answer.
+   * Copies another node's slot from an in-sync member. That node rewrites its slot when it learns
+   * of the new member, but a node that is about to leave with bits set only acknowledges the
+   * message.
    */
   private void copySlot(int number, BitmapArea area, Member to) throws IOException {
     IOException failure = new DeviceException(IoFailure.OTHER, "no in-sync member to copy from");
@@ -263,8 +265,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Adds the bits of another node's slot, as every in-sync member has them, to the bitmap. A member
-   * on which they cannot be read is failed, as it may be the only one with a bit.
+   * Merges the bits of another node's slot from every in-sync member into the bitmap. A member on
+   * which the bits cannot be read is failed, because it may be the only member that has some bit.
    */
   public void load(int other, WriteIntentBitmap bitmap) throws IOException {
     load(other, bitmap, false);
@@ -286,8 +288,9 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Adds the bits of a slot, as one disk has them, to the bitmap. A slot made for another size
-   * counts as far as it goes; what is beyond is needed.
+   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for another
+   * array size, its bits are used as far as they reach, and the chunks beyond are marked as needing
+   * a resync.
    */
   public static void loadSlot(
       Candidate candidate, int slot, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
@@ -313,8 +316,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises what this node's slot says of cleared bits to what any slot says: the slot that is
-   * emptied next may be the only one that says it.
+   * Raises events_cleared in this node's slot to the highest value of any slot, because the slot
+   * that is cleared next may be the only one with that value.
    */
   public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = eventsClearedByOthers();
@@ -324,7 +327,7 @@ public final class SlotStorage implements BitmapStorage {
     }
   }
 
-  /** The highest events_cleared of all slots of all in-sync members. */
+  /** Returns the highest events_cleared of all slots on all in-sync members. */
   public long eventsClearedByOthers() throws IOException {
     long cleared = 0;
     for (Leg leg : members.readable()) {
@@ -333,7 +336,7 @@ public final class SlotStorage implements BitmapStorage {
     return cleared;
   }
 
-  /** Empties another node's slot on every receiving member, durably. */
+  /** Durably clears another node's slot on every member that receives writes. */
   public void clear(int other, BitmapHeader own) throws IOException {
     BitmapHeader empty = own.toBuilder().events(0).build();
     Trace last = traceOf(other);
@@ -349,7 +352,7 @@ public final class SlotStorage implements BitmapStorage {
     });
   }
 
-  /** The highest that an in-sync member has. */
+  /** Returns the highest trace of a slot on any in-sync member. */
   private Trace traceOf(int other) throws IOException {
     Trace last = Trace.NONE;
     for (Leg leg : members.readable()) {
@@ -359,7 +362,7 @@ public final class SlotStorage implements BitmapStorage {
     return last;
   }
 
-  /** Where the slots are on a member. */
+  /** Returns the location of the slots on a member. */
   public static BitmapArea area(Superblock superblock, BitmapGeometry geometry, int slots) {
     return new BitmapArea(superblock.superOffset() + superblock.bitmapOffset(), geometry, slots);
   }

@@ -31,8 +31,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Writes the superblocks of all members that are not faulty: the same array part on each, durable
- * before the call returns (invariant I5).
+ * Writes the superblocks of all members that are not faulty. The array-wide fields are the same on
+ * each member, and are durable before the call returns (invariant I5).
  */
 public final class Superblocks {
   /**
@@ -58,7 +58,10 @@ public final class Superblocks {
   /** Whether checksums are enabled although they may not be maintained at the moment. */
   private volatile boolean checksumsPending;
 
-  /** Sectors known in sync; MAX_SECTOR when clean, 0 while the array may be written. */
+  /**
+   * The number of sectors known to be in sync: MAX_SECTOR when the array is clean, 0 while it may
+   * be written.
+   */
   private volatile long resyncOffset;
 
   public Superblocks(BitmapKind kind, SectorSize sectorSize, Env env) {
@@ -67,17 +70,20 @@ public final class Superblocks {
     this.env = env;
   }
 
-  /** The bitmap that the members have to get before their superblocks are written, if any. */
+  /** Returns the bitmap that must be written to the members before their superblocks, if any. */
   Optional<BitmapChange> bitmapChange() {
     return bitmapChange;
   }
 
-  /** What all superblocks say from now on: see {@link Superblock#keepsRedo}. */
+  /** Sets the value of {@link Superblock#keepsRedo} that all superblocks record from now on. */
   public void keepsRedo(boolean value) {
     keepsRedo = value;
   }
 
-  /** What all superblocks say from now on: see {@link Superblock#keepsChecksums}. */
+  /**
+   * Sets the checksum area, which determines the value of {@link Superblock#keepsChecksums} that
+   * all superblocks record from now on.
+   */
   public void keepsChecksums(Optional<ChecksumArea> area) {
     checksums = area;
   }
@@ -91,7 +97,7 @@ public final class Superblocks {
     return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
   }
 
-  /** Which bitmap the superblocks record from now on. */
+  /** Sets the bitmap that the superblocks record from now on. */
   public void changeBitmap(BitmapChange change) {
     kind = change.kind();
     bitmapChange = Optional.of(change);
@@ -138,8 +144,9 @@ public final class Superblocks {
   }
 
   /**
-   * Gives lagging members that are to be filled the events that the others have. From the next
-   * {@link #write} on, the others count on these members, and would consider them stale.
+   * Raises the event count of lagging members that are to be rebuilt to that of the other members.
+   * From the next {@link #write} on, the other superblocks list these members as active, which
+   * would otherwise make them look stale.
    */
   public List<Legs.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
@@ -149,15 +156,17 @@ public final class Superblocks {
   }
 
   /**
-   * Writes the in-sync members first: if none of them can be written, no spare and no member that
-   * is being filled records higher events, beside which the in-sync members would look stale.
+   * Writes the superblocks, starting with the in-sync members. If none of those can be written, no
+   * spare or rebuilding member records a higher event count that would make the in-sync members
+   * look stale.
    *
-   * <p>Lagging in-sync members come first: if this node dies between two members, none lags by two
-   * events and so looks stale. If several lag, they first get the same events as the others.
+   * <p>Lagging in-sync members are written first, so that no member lags by two events, and thus
+   * looks stale, if this node dies between two writes. If several members lag, they first receive
+   * the same event count as the others.
    *
    * @param before the set that the superblocks record now
-   * @param concludes whether {@link #conclude} follows: members in sync then say of those that go
-   *     that they are leaving, and nothing yet by which the array could start without them
+   * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark
+   *     the departing members as leaving, which does not yet allow the array to start without them
    */
   public List<Legs.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
     ImmutableIntArray roles = roles(before, set);
@@ -181,7 +190,7 @@ public final class Superblocks {
         : failures;
   }
 
-  /** Makes members record the set that the others already record. */
+  /** Writes to lagging members the set that the other members already record. */
   private List<Legs.Failure> repeat(
       MemberSet told, List<Leg> behind, long events, boolean concludes) {
     ImmutableIntArray roles = roles(told, told);
@@ -196,7 +205,8 @@ public final class Superblocks {
   }
 
   private static void writeInSync(Leg leg, Superblock next, boolean concludes) throws IOException {
-    boolean marks = concludes && next.has(Feature.CLUSTERED); // not at a change to none
+    // Members are not marked when the bitmap is being removed.
+    boolean marks = concludes && next.has(Feature.CLUSTERED);
     writeOne(leg, marks ? leaving(leg.member().superblock(), next) : next);
   }
 
@@ -211,7 +221,10 @@ public final class Superblocks {
     return leg.member().superblock().events() < newest.events();
   }
 
-  /** What a member that is to be filled says until the others count on it: it holds nothing. */
+  /**
+   * Returns the superblock that a member to be rebuilt has until the others list it as active. It
+   * states that the member holds no data.
+   */
   private static Superblock caughtUp(Leg leg, Superblock newest) {
     Superblock.Builder next =
         leg.member().superblock().toBuilder()
@@ -225,14 +238,17 @@ public final class Superblocks {
     return replaces ? next.with(Feature.REPLACEMENT).build() : next.build();
   }
 
-  /** All nodes go by the set: members that were leaving are out. */
+  /** Records the leaving members as excluded, once all nodes have adopted the set. */
   List<Legs.Failure> conclude(MemberSet set) {
     List<Leg> pending =
         set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
     return Legs.run(pending, leg -> writeOne(leg, leg.member().superblock().settled()), env.io());
   }
 
-  /** A member that fails and leaves a role vacant keeps the role for now. */
+  /**
+   * Returns a superblock in which each failing member that leaves its role vacant keeps that role
+   * for now and is marked as leaving.
+   */
   private static Superblock leaving(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
     long leaving = 0;
@@ -251,7 +267,10 @@ public final class Superblocks {
         .build();
   }
 
-  /** The same as they are, and the bad-block logs: something older may have come over them late. */
+  /**
+   * Rewrites the current superblocks and bad-block logs, because a late write may have overwritten
+   * them with older contents.
+   */
   public List<Legs.Failure> rewrite(MemberSet set) {
     List<Leg> logged =
         set.receiving().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
@@ -261,7 +280,10 @@ public final class Superblocks {
     return failures;
   }
 
-  /** In the same place: by the superblock in its memory each node knows where that is. */
+  /**
+   * Rewrites the log in place, because each node locates it through its in-memory copy of the
+   * superblock.
+   */
   private static void rewriteBadBlocks(Member member) throws IOException {
     Superblock own = member.superblock();
     writeLog(member, own, own.bblogOffset(), member.badBlocks().onDisk());
@@ -288,20 +310,21 @@ public final class Superblocks {
     member.badBlocks().stored(log);
   }
 
-  /** Writes one to its place on a disk, durably. */
+  /** Durably writes a superblock to its location on a disk. */
   public static void store(BlockDevice disk, Superblock superblock) throws IOException {
     long place = superblock.superOffset() * SectorRange.SECTOR_BYTES;
     disk.write(place, SuperblockCodec.encode(superblock), WriteOption.ONLY_DURABLE);
   }
 
-  /** Returns the superblock that records where the log is now. */
+  /** Writes the bad-block log, and returns the superblock that records its new location. */
   private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
       throws IOException {
     int place =
         BadBlockPlaces.areOn(superblock)
             ? BadBlockPlaces.other(superblock.bblogOffset())
             : superblock.bblogOffset();
-    // what made the sectors good must not be lost when the log no longer calls them bad
+    // The writes that repaired the sectors must be durable before the log stops listing them as
+    // bad.
     member.flush();
     writeLog(member, superblock, place, log);
     return superblock.toBuilder().bblogOffset(place).build();
@@ -350,7 +373,10 @@ public final class Superblocks {
     return next.build();
   }
 
-  /** With the checksums, unless the disk is a spare that has no room for them. */
+  /**
+   * Returns the number of sectors in use, including the checksums unless the disk is a spare that
+   * has no space for them.
+   */
   private long usedSectors(Member member, MemberSet set) {
     long room =
         member.device().sizeBytes() / SectorRange.SECTOR_BYTES - member.superblock().dataOffset();
@@ -362,7 +388,10 @@ public final class Superblocks {
         .orElse(set.sizeSectors());
   }
 
-  /** dev_roles: by dev_number, long enough for every member that this array has had. */
+  /**
+   * Returns the dev_roles table, which is indexed by dev_number and is long enough for every member
+   * that this array has ever had.
+   */
   private static ImmutableIntArray roles(MemberSet before, MemberSet set) {
     int length = 0;
     for (Leg leg : set.legs()) {
@@ -387,9 +416,9 @@ public final class Superblocks {
   }
 
   /**
-   * A removed spare is still marked as a spare, and by its superblock alone it would come back
-   * whenever its disk is at hand: its number stays that of a faulty disk. A member that was removed
-   * is known by its role, which the array went on without.
+   * Keeps the numbers of removed spares marked as faulty. A removed spare's own superblock still
+   * marks it as a spare, so it would otherwise rejoin whenever its disk is available. A removed
+   * member is recognized by its role, without which the array continued.
    */
   private static void keepSparesAway(MemberSet before, int[] roles) {
     Superblock any = before.superblock();

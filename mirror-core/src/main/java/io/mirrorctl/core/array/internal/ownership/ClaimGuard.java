@@ -14,16 +14,17 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Keeps what is about to overwrite a disk from doing so while a node says that it has it in use.
+ * Prevents a disk from being overwritten while its ownership record shows that a node is using it.
  */
 public final class ClaimGuard {
   private ClaimGuard() {}
 
   /**
-   * Looks at the claims on a disk, if it is a member of a clustered array; takes some seconds if
-   * one is held.
+   * Checks the claims on a disk if it is a member of a clustered array. This takes several seconds
+   * if a claim is held.
    *
-   * @throws ArrayException if its owner lives; a silent owner is no obstacle
+   * @throws ArrayException if the owner is still renewing its claim; an abandoned claim is not an
+   *     obstacle
    */
   public static void check(BlockDevice disk, Env env) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(disk);

@@ -15,18 +15,18 @@ import java.util.function.LongSupplier;
 
 /**
  * Distinguishes other owners' live claims from abandoned ones. A claim is live if its block has
- * changed since it was first seen. It is silent if the block has not changed for longer than three
- * of the intervals that it records. Of the time between two looks one interval counts at most: if
- * this host or the disk stood still, the owner may not have been able to write either.
+ * changed since it was first seen. It is silent if the block has not changed for more than three of
+ * the renewal intervals that it records. At most one interval is counted between two polls, because
+ * if this host or the disk stalled, the owner may have been unable to write as well.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class ClaimWatch {
   private static final long MARGIN_MILLIS = 1000;
 
   static final Duration LOOK_AGAIN = Duration.ofMillis(250);
 
-  /** Of a block that cannot be read. */
+  /** The renewal interval assumed for a block that cannot be decoded. */
   private static final int UNKNOWN_INTERVAL_MILLIS = 10_000;
 
   private final UUID array;
@@ -39,25 +39,30 @@ final class ClaimWatch {
   /**
    * A claim that has not changed.
    *
-   * @param at the end of the last look
-   * @param silent for how long the owner could have changed it, in milliseconds
+   * @param at the time at which the last poll ended
+   * @param silent how long the owner has had the opportunity to change it, in milliseconds
    */
   private record Seen(ClaimRead read, long at, long silent) {}
 
-  /** What became of a slot's block since the last look. */
+  /** The state of a slot's claim, as determined by the polls so far. */
   enum Sight {
-    /** Nobody of another ensemble holds it. */
+    /** No owner from another ensemble holds the claim. */
     NOTHING,
-    /** Somebody does, and may be alive. */
+    /** An owner from another ensemble holds the claim and may be alive. */
     UNKNOWN,
-    /** Somebody does, and writes it. */
+    /** An owner from another ensemble holds the claim and is renewing it. */
     LIVING,
-    /** Somebody does, and has not written it for too long to be alive. */
+    /**
+     * An owner from another ensemble holds the claim, but has not renewed it for too long to be
+     * alive.
+     */
     SILENT
   }
 
   /**
-   * @param millis monotonic time
+   * Creates a watch.
+   *
+   * @param millis a monotonic clock
    */
   ClaimWatch(UUID array, ClaimOwner own, LongSupplier millis) {
     this.array = array;
@@ -70,10 +75,10 @@ final class ClaimWatch {
   }
 
   /**
-   * Looks at the blocks of a member; says of each slot what is known now.
+   * Evaluates the claim blocks of a member and returns the state of each slot.
    *
-   * @param asked when the read of the blocks began, by {@link #now}: they may not show later
-   *     changes
+   * @param asked the time of {@link #now} at which the read of the blocks began; they may not
+   *     reflect later changes
    */
   synchronized List<Sight> look(UUID member, long asked, List<ClaimRead> blocks) {
     Sight[] sights = new Sight[blocks.size()];
@@ -103,7 +108,10 @@ final class ClaimWatch {
     return silent > patience(read) ? Sight.SILENT : Sight.UNKNOWN;
   }
 
-  /** Whether the block belongs to an owner that must not use the array together with this node. */
+  /**
+   * Returns whether the block belongs to an owner that must not use the array together with this
+   * node.
+   */
   boolean isForeign(ClaimRead read) {
     return switch (read) {
       case ClaimRead.Valid(ClaimBlock block) ->
@@ -113,7 +121,9 @@ final class ClaimWatch {
     };
   }
 
-  /** Whether the block is held by an owner that may use the array together with this node. */
+  /**
+   * Returns whether the block is held by an owner that may use the array together with this node.
+   */
   boolean isHeldByOwn(ClaimRead read) {
     return read instanceof ClaimRead.Valid(ClaimBlock block)
         && block.isHeld()
@@ -125,20 +135,20 @@ final class ClaimWatch {
     return !(read instanceof ClaimRead.Valid(ClaimBlock block)) || block.isHeld();
   }
 
-  /** How long a living owner may be silent, in milliseconds. */
+  /** Returns how long a live owner may go without renewing its claim, in milliseconds. */
   static long patience(ClaimRead read) {
     return 3L * intervalMillis(read) + MARGIN_MILLIS;
   }
 
-  /** How often the owner writes its block, as far as it is known. */
+  /** Returns the interval at which the owner renews its claim, as far as it is known. */
   static int intervalMillis(ClaimRead read) {
     return block(read).map(ClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
   }
 
   /**
-   * Waits until it is worth another look.
+   * Sleeps until the next poll is due.
    *
-   * @param whether what the looks are to find out, for the message on an interrupt
+   * @param whether the question that the polls are to answer, for the message after an interrupt
    */
   static void rest(Env env, String whether) throws InterruptedIOException {
     try {
@@ -149,14 +159,14 @@ final class ClaimWatch {
     }
   }
 
-  /** The block, if it can be read. */
+  /** Returns the block if it can be decoded. */
   static Optional<ClaimBlock> block(ClaimRead read) {
     return read instanceof ClaimRead.Valid(ClaimBlock block)
         ? Optional.of(block)
         : Optional.empty();
   }
 
-  /** The owner, for people. */
+  /** Returns a human-readable description of the owner. */
   static String who(ClaimRead read) {
     return block(read)
         .map(block -> block.owner().toString())

@@ -18,15 +18,18 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * Whether the disks of a node are those that the other nodes of its cluster use. Copies of them
- * have the same superblocks, and each node would go on with its own data. But what the others write
- * does not appear there: their claims, which they renew all the time.
+ * Verifies that a node's disks are the same disks that the other nodes of its cluster use. Copies
+ * of the disks have identical superblocks, and each node would continue with its own data. A copy
+ * is detected because the claims that the other nodes continually renew do not change on it.
  */
 public final class OthersDisks {
-  /** So long a node that can write may leave its claim as it is. */
+  /** How long a node that is able to write may leave its claim unchanged. */
   private static final long PATIENCE_MILLIS = 3L * OwnershipClaims.INTERVAL_MILLIS;
 
-  /** As many in that time; fewer if this node's own I/O was held meanwhile, as others' was. */
+  /**
+   * The number of polls in that time. Fewer occur if this node's I/O was held meanwhile, in which
+   * case the other nodes' I/O was held too.
+   */
   private static final long LOOKS = PATIENCE_MILLIS / ClaimWatch.LOOK_AGAIN.toMillis();
 
   private final UUID uuid;
@@ -42,7 +45,7 @@ public final class OthersDisks {
   /**
    * A claim that has not changed.
    *
-   * @param since when it was seen first
+   * @param since the time at which it was first seen
    */
   private record Seen(ClaimRead read, long since, int looks) {
     Seen again() {
@@ -50,14 +53,17 @@ public final class OthersDisks {
     }
   }
 
-  /** What the claim of another node shows; of several nodes the first of these counts. */
+  /**
+   * The conclusion from another node's claim. With several nodes, the constant that is declared
+   * first takes precedence.
+   */
   private enum Sight {
-    /** It was renewed. */
+    /** The claim was renewed. */
     SAME_DISK,
     NOT_YET_KNOWN,
-    /** It was not, though its node could. */
+    /** The claim was not renewed, although its node was able to write. */
     OTHER_DISK,
-    /** Its node is gone. */
+    /** The claim's node is gone. */
     NOTHING
   }
 
@@ -72,9 +78,10 @@ public final class OthersDisks {
   }
 
   /**
-   * To be asked before anything is written, while no other node comes or goes.
+   * Checks the disks. Must be called before anything is written, while no other node joins or
+   * leaves.
    *
-   * @throws ArrayException if one of them is another disk
+   * @throws ArrayException if one of the disks is not the disk that the other nodes use
    */
   public void check() throws IOException {
     List<Member> pending = members.current().receiving().stream().map(Leg::member).toList();
@@ -97,14 +104,17 @@ public final class OthersDisks {
     }
   }
 
-  /** One node that writes there is enough: the way of another one may be lost. */
+  /**
+   * Polls one member. A renewal by one node is sufficient, because another node may have lost its
+   * path to the disk.
+   */
   private Sight look(Member member) throws IOException {
     Optional<ClaimArea> area = areas.claimArea(member);
     List<ClaimRead> reads;
     try {
       reads = area.isPresent() ? area.get().read(member.device()) : List.of();
     } catch (IOException e) {
-      return Sight.NOTHING; // and nothing can be concluded
+      return Sight.NOTHING; // Nothing can be concluded.
     }
     Sight all = Sight.NOTHING;
     for (int slot : cluster.otherSlots()) {

@@ -34,32 +34,32 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Records on the members themselves which nodes use the array, for nodes that the cluster does not
- * reach: nodes of another ensemble, and nodes that have the array for themselves
+ * Records on the members which nodes use the array. The records are for nodes that the cluster
+ * cannot reach: nodes of another ensemble, and nodes that use the array exclusively
  * (docs/reference/formats.md, decision 8).
  *
- * <p>A claim that cannot be written is no reason to fail a member: it protects from an operator's
- * mistake, and not the array's data from a failing disk.
+ * <p>A failure to write a claim does not fail the member, because claims protect against operator
+ * mistakes, not against failing disks.
  *
- * <p>Not covered: two owners that both finish looking before either writes, which is found at the
- * next beat; what an inactive owner had sent before its array was taken, and sends until it looks;
- * a node that starts from copies of the disks while no other node uses the array; members with
- * sectors larger than 4096 bytes, or without room; spares, as one that hangs must not delay a
- * takeover.
+ * <p>The following cases are not covered: two owners that both finish checking before either
+ * writes, which is detected at the next renewal; writes that an inactive owner sent before its
+ * array was taken, or sends until its next check; a node that starts from copies of the disks while
+ * no other node uses the array; members with sectors larger than 4096 bytes or without space for
+ * the record; and spares, because a spare that hangs must not delay a takeover.
  *
- * <p>Threading: {@link #take}, {@link #begin} and {@link #release} one after the other, the rest at
- * any time.
+ * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
+ * other methods may be called at any time.
  */
 public final class OwnershipClaims {
   private static final System.Logger LOG = System.getLogger(OwnershipClaims.class.getName());
 
-  /** How often a node says that it lives. */
+  /** The interval at which a node renews its claim. */
   static final int INTERVAL_MILLIS = 2000;
 
-  /** The same for a while when somebody waits for that. */
+  /** The shorter interval that is used briefly while another node waits for a renewal. */
   private static final int SHORT_MILLIS = 200;
 
-  /** As long as a member's time-out: what hangs longer is not waited for. */
+  /** How long a release waits for renewals in flight; equal to a member's timeout. */
   private static final Duration LAST_BEATS = Duration.ofSeconds(30);
 
   private final MemberChanges members;
@@ -73,7 +73,10 @@ public final class OwnershipClaims {
   private final ClaimWatch watch;
   private final AtomicLong counter = new AtomicLong();
 
-  /** Members that carry this node's block: a cluster that overwrites it takes the array away. */
+  /**
+   * The members that hold this node's claim. A cluster that overwrites such a claim takes the array
+   * away from this node.
+   */
   private final Set<Member> marked = ConcurrentHashMap.newKeySet();
 
   private final Set<Member> failing = ConcurrentHashMap.newKeySet();
@@ -87,7 +90,7 @@ public final class OwnershipClaims {
   private boolean taken;
   private volatile boolean overruled;
 
-  /** Where the blocks of a member are. */
+  /** The location of a member's claim blocks. */
   private record Place(Leg leg, ClaimArea area) {
     Member member() {
       return leg.member();
@@ -102,12 +105,14 @@ public final class OwnershipClaims {
     }
   }
 
-  /** A claim of somebody else. */
+  /** A claim of another owner. */
   private record Found(Place place, int slot, ClaimRead read, ClaimWatch.Sight sight) {}
 
   /**
-   * @param claimant notified once, with the reason, when another owner has the array too: nothing
-   *     may be written from then on
+   * Creates the claims of an array.
+   *
+   * @param claimant notified once, with the reason, when another owner is also using the array;
+   *     nothing may be written from then on
    */
   public OwnershipClaims(
       UUID uuid,
@@ -128,20 +133,24 @@ public final class OwnershipClaims {
     this.watch = new ClaimWatch(array, owner, env::millis);
   }
 
-  /** Whether somebody else has taken the array: its members must be left as they are. */
+  /**
+   * Returns whether another owner has taken the array, in which case its members must not be
+   * modified.
+   */
   public boolean isOverruled() {
     return overruled;
   }
 
   /**
-   * Looks whether somebody else has the array in use, and writes durably on all members that this
-   * node has: before it writes anything else.
+   * Checks that no other owner is using the array, and durably writes this node's claim to all
+   * members. Must be called before this node writes anything else.
    *
-   * @param alone no other node of the own ensemble has it in use, so what else its claims say is
-   *     left from nodes that died
-   * @param force to take it from an inactive owner
-   * @return what is worth saying about it
-   * @throws ArrayException if it is not this node's to take; nothing was changed
+   * @param alone whether no other node of this ensemble is using the array, so that its other
+   *     claims were left by nodes that died
+   * @param force whether to take the array from an inactive owner
+   * @return notices for the operator
+   * @throws ArrayException if this node may not take the array; nothing has been changed in that
+   *     case
    */
   public List<String> take(boolean alone, boolean force) throws IOException {
     List<Place> places = places();
@@ -153,7 +162,7 @@ public final class OwnershipClaims {
     List<String> notices = new ArrayList<>();
     for (Found silent : foreign(places)) {
       if (!silent.place().leg().receives()) {
-        continue; // it holds nothing of the array, and its claim may be long stale
+        continue; // This disk holds no data of the array, and its claim may be long out of date.
       }
       if (alone && !force) {
         throw ArrayException.refused(silenceText(silent))
@@ -177,7 +186,10 @@ public final class OwnershipClaims {
     return notices;
   }
 
-  /** An owner that came at the same time; each of the two sees the other. */
+  /**
+   * Returns an owner that arrived at the same time, if there is one. Each of the two owners sees
+   * the other.
+   */
   private static Optional<Found> rival(List<Found> found) {
     return found.stream()
         .filter(one -> !one.place().leg().isFaulty())
@@ -185,7 +197,9 @@ public final class OwnershipClaims {
         .findFirst();
   }
 
-  /** Other ensembles' claims, once it is known that their owners are silent. */
+  /**
+   * Returns the claims of other ensembles, after waiting until their owners are known to be silent.
+   */
   private List<Found> foreign(List<Place> places) throws IOException {
     while (true) {
       List<Found> found = look(places);
@@ -197,7 +211,7 @@ public final class OwnershipClaims {
       if (found.stream().allMatch(one -> one.sight() == ClaimWatch.Sight.SILENT)) {
         return found;
       }
-      ClaimWatch.rest(env, "somebody else has the array in use");
+      ClaimWatch.rest(env, "another owner is using the array");
     }
   }
 
@@ -232,14 +246,14 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Writes this node's block, and over those of nodes that are gone; stops at one of somebody else
-   * that was not there when this node looked, and returns it.
+   * Writes this node's claim and releases the claims of departed nodes. If it encounters another
+   * owner's claim that was not there at the last check, it stops and returns that claim.
    */
   private Optional<Found> mark(List<Place> places, boolean alone) throws IOException {
     IOException failure = null;
     boolean done = false;
     for (Place place : places) {
-      if (!place.leg().receives()) { // what hangs there must keep nobody waiting
+      if (!place.leg().receives()) { // A request that hangs on such a disk must not delay anything.
         continue;
       }
       try {
@@ -271,32 +285,42 @@ public final class OwnershipClaims {
     return Optional.empty();
   }
 
-  /** Says from now on that this node lives, and looks whether somebody else comes. */
+  /** Starts renewing this node's claim periodically and checking for other owners. */
   public void begin() {
     ticks =
         env.repeat("renew the ownership record", Duration.ofMillis(INTERVAL_MILLIS), this::beat);
   }
 
-  /** For a node that comes, and looks whether this one's claims change on its disks. */
+  /**
+   * Renews the claims more often for a short time, for a joining node that checks whether they
+   * change on its disks.
+   */
   public void hasten() {
     for (int millis = SHORT_MILLIS; millis < INTERVAL_MILLIS; millis += SHORT_MILLIS) {
       Future<?> _ = env.timer().schedule(() -> beat(), millis, TimeUnit.MILLISECONDS);
     }
   }
 
-  /** A member that hangs keeps no other one waiting. */
+  /**
+   * Renews the claim on each member concurrently, so that a member that hangs does not delay the
+   * others.
+   */
   private void beat() {
     long _ = counter.incrementAndGet();
     for (Place place : places()) {
       if (place.leg().isFaulty()) {
-        marked.remove(place.member()); // what is done to it meanwhile is not this array's affair
+        // What happens to a faulty member's disk does not concern this array.
+        marked.remove(place.member());
       } else if (place.leg().receives() && busy.add(place.member())) {
         start(place);
       }
     }
   }
 
-  /** Reads the claims now: somebody else has changed a member, and may have claimed the array. */
+  /**
+   * Reads the claims immediately, because another process has modified a member and may have
+   * claimed the array.
+   */
   public void lookNow() {
     for (Place place : places()) {
       if (place.leg().receives() && busy.add(place.member())) {
@@ -325,7 +349,9 @@ public final class OwnershipClaims {
       ClaimRead own = reads.get(slot);
       List<Found> others = foreign(place, asked, reads);
       if (watch.isForeign(own) && marked.contains(place.member())) {
-        overrule("%s says: taken by %s".formatted(place.member(), ClaimWatch.who(own)));
+        overrule(
+            "the ownership record on %s shows that the array was taken by %s"
+                .formatted(place.member(), ClaimWatch.who(own)));
         return;
       }
       if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
@@ -342,7 +368,8 @@ public final class OwnershipClaims {
           case UNKNOWN, NOTHING -> unknown |= other.slot() == slot;
         }
       }
-      if (!unknown) { // else a member that came in only now, with what was on it
+      if (!unknown) { // Otherwise the member has only just been added, and still has its earlier
+                      // claim.
         place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
         marked.add(place.member());
       }
@@ -373,7 +400,8 @@ public final class OwnershipClaims {
   }
 
   private void failed(Place place, IOException e) {
-    boolean over = DeviceException.kindOf(e) == IoFailure.CLOSED; // so is the node's part in it
+    // If the device is closed, this node has already stopped using the array.
+    boolean over = DeviceException.kindOf(e) == IoFailure.CLOSED;
     if (!over && failing.add(place.member())) {
       LOG.log(
           Level.WARNING,
@@ -383,7 +411,7 @@ public final class OwnershipClaims {
     }
   }
 
-  /** The node of this slot is dead, and nothing that it wrote counts any more. */
+  /** Releases the claim of a slot whose node is dead and has been taken over. */
   public void adopted(int dead) {
     for (Place place : places()) {
       if (place.leg().receives() && taken && !overruled) {
@@ -396,7 +424,10 @@ public final class OwnershipClaims {
     }
   }
 
-  /** This node writes nothing more to the array but this: that it does not. */
+  /**
+   * Stops the renewals and marks this node's claim as released. This is the node's last write to
+   * the array.
+   */
   public void release() {
     List<CompletableFuture<Void>> last;
     synchronized (this) {
@@ -411,7 +442,8 @@ public final class OwnershipClaims {
     Future<?> limit =
         env.timer()
             .schedule(() -> all.complete(null), LAST_BEATS.toMillis(), TimeUnit.MILLISECONDS);
-    all.exceptionally(_ -> null).join(); // a beat without memory, say
+    // A renewal may have failed, for example for lack of memory.
+    all.exceptionally(_ -> null).join();
     limit.cancel(false);
     if (!taken || overruled) {
       return;
@@ -462,7 +494,7 @@ public final class OwnershipClaims {
         .formatted(
             found.place().member(),
             who(found),
-            otherEnsemble ? ", through another ZooKeeper ensemble than this node's" : "");
+            otherEnsemble ? ", through a different ZooKeeper ensemble from this node's" : "");
   }
 
   private static String silenceText(Found found) {

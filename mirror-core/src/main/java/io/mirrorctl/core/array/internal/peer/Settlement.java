@@ -23,17 +23,19 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What the members' superblocks say when another node has changed them: the set by which all nodes
- * go from then on. Reading changes nothing.
+ * The state that the members' superblocks record after another node has changed them. It yields the
+ * member set that all nodes use from then on. Reading it changes nothing.
  *
- * <p>Source of the rules: the kernel's check_sb_changes; the roles of the freshest superblock
- * count.
+ * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
  */
 final class Settlement {
-  /** More than nodes that die one after the other can make of a change before another can. */
+  /**
+   * An event count increment that exceeds the number of attempts that successively dying nodes can
+   * make at a change before another node takes over.
+   */
   private static final int ATTEMPTS = 1000;
 
-  /** What a member's head says. */
+  /** The metadata that was read from a member. */
   private record Found(Superblock superblock, BadBlockLog badBlocks) {}
 
   private final MemberSet before;
@@ -41,7 +43,7 @@ final class Settlement {
   private final Map<Member, Found> found;
   private final Superblock freshest;
 
-  /** Members that may have lost what this node wrote, as they were before. */
+  /** The members that may have lost this node's writes, in their state before the change. */
   private final List<Legs.Failure> restarted;
 
   private Settlement(
@@ -58,12 +60,12 @@ final class Settlement {
   }
 
   /**
-   * Reads the superblocks of all members at hand, also of those that are faulty, and of incoming
-   * disks. If a member only needs its loss of unflushed writes acknowledged, acknowledges it:
-   * {@link #losses} are the caller's to deal with.
+   * Reads the superblocks of all available members, including faulty members and incoming disks. If
+   * a member only needs its loss of unflushed writes to be acknowledged, this method acknowledges
+   * it; the caller must handle the {@link #losses}.
    *
-   * @param decided events of a change that a living node makes: a member that superblocks with
-   *     these events mark as leaving is not read any more, as its disk may hang
+   * @param decided the event count of a change that a live node is making; a member that
+   *     superblocks with this count mark as leaving is not read, because its disk may hang
    */
   static Settlement read(MemberSet set, ProposedChange proposed, OptionalLong decided)
       throws ArrayException {
@@ -104,7 +106,7 @@ final class Settlement {
     return told.roleOf(leg.member().devNumber()) < told.raidDisks();
   }
 
-  /** For a member that this node gave up, on which the others count all the same. */
+  /** Reads a member that this node has abandoned but that the other nodes still rely on. */
   private static Optional<Legs.Failure> readAgain(
       Leg leg, Map<Member, Found> found, List<String> unread) {
     Optional<Legs.Failure> out = Legs.attempt(leg, one -> one.member().device().takeBack());
@@ -115,7 +117,10 @@ final class Settlement {
     return read(leg, found, unread);
   }
 
-  /** Returns the loss of unflushed writes, if the member's device had one to report. */
+  /**
+   * Reads a member's metadata. Returns the loss of unflushed writes, if its device had one to
+   * report.
+   */
   private static Optional<Legs.Failure> read(
       Leg leg, Map<Member, Found> found, List<String> unread) {
     Optional<Legs.Failure> failure = Legs.attempt(leg, one -> read(one.member(), found));
@@ -136,8 +141,8 @@ final class Settlement {
   }
 
   /**
-   * Members in use that may have lost what this node wrote, and are not filled again for it by this
-   * change.
+   * Returns the active members that may have lost this node's writes and that this change does not
+   * rebuild.
    */
   List<Legs.Failure> losses(MemberSet next) {
     List<Legs.Failure> losses = new ArrayList<>();
@@ -151,13 +156,13 @@ final class Settlement {
     return losses;
   }
 
-  /** What the member's superblock says; null if it cannot be read. */
+  /** Returns the member's superblock, or null if it could not be read. */
   private @Nullable Superblock own(Member member) {
     Found read = found.get(member);
     return read == null ? null : read.superblock();
   }
 
-  /** What the freshest superblock shows. */
+  /** Returns the event count of the freshest superblock. */
   long events() {
     return freshest.events();
   }
@@ -167,20 +172,21 @@ final class Settlement {
     return freshest.keepsChecksums();
   }
 
-  /** resync_offset of the freshest superblock, in sectors. */
+  /** Returns resync_offset of the freshest superblock, in sectors. */
   long resyncOffset() {
     return freshest.resyncOffset();
   }
 
-  /** The set that the superblocks record, after a completed change. */
+  /** Returns the set that the superblocks record after a completed change. */
   MemberSet set() throws ArrayException {
     return set(false, events());
   }
 
   /**
-   * The set by which all nodes go when none can say how far a change came: a member that was to be
-   * taken back and did not hear of it stays faulty, and so becomes one that cannot be read. Such a
-   * member may hold what the change wrote nowhere else, so the events leave room for that.
+   * Returns the set that all nodes adopt when no node knows how far a change progressed. A member
+   * that was being re-added but whose superblock was not updated stays faulty, and an unreadable
+   * member becomes faulty. Such a member may hold metadata that the change wrote nowhere else, so
+   * the event count skips ahead of it.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
@@ -213,7 +219,9 @@ final class Settlement {
     return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
   }
 
-  /** What becomes of an incoming disk; nothing if its superblock does not record its arrival. */
+  /**
+   * Returns the state of an incoming disk, or empty if its superblock does not record its arrival.
+   */
   private Optional<Leg> arrived(Member member, boolean undecided) throws ArrayException {
     int role = freshest.roleOf(member.devNumber());
     Superblock own = own(member);
@@ -232,11 +240,13 @@ final class Settlement {
           member
               + " was added by other nodes, but the superblock that they wrote cannot be read here");
     }
-    return Optional.empty(); // the role is vacant again; its disk keeps what it recorded
+    // The role is vacant again, and the disk keeps the metadata that it has.
+    return Optional.empty();
   }
 
   /**
-   * A member that stays has a role, is called faulty if it had one, or has received the new events.
+   * Returns whether a member has been removed. A member that stays has a role, is marked faulty if
+   * it had one, or has received the new event count.
    */
   private boolean isGone(Leg leg) {
     int number = leg.member().devNumber();
@@ -248,7 +258,10 @@ final class Settlement {
         && (own == null ? leg.isFaulty() : own.events() < freshest.events());
   }
 
-  /** Its number is another disk's now, or its disk is another member. */
+  /**
+   * Returns whether the member's number now belongs to another disk, or its disk is now another
+   * member.
+   */
   private static boolean isSuperseded(Leg leg, List<Leg> come) {
     Member old = leg.member();
     return !leg.receives()
@@ -259,8 +272,8 @@ final class Settlement {
   }
 
   /**
-   * The superblocks as they were read, and the bad-block logs, into the members; members that came
-   * in too late keep theirs.
+   * Stores the superblocks and bad-block logs that were read in the member objects. Members that
+   * were added too late keep their own.
    */
   void takeOver() {
     found.forEach((member, read) -> {
@@ -317,11 +330,13 @@ final class Settlement {
 
   private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {
     Superblock own = own(leg.member());
-    // lags by one: the node that made the change died before it reached this member
+    // A member may lag by one event if the node that made the change died before writing to it.
     if (own != null && own.events() + 1 >= freshest.events()) {
       return own.isActive()
           ? AssemblyPlan.activeState(own)
-          : AssemblyPlan.activated(role, freshest); // a spare that has not heard of its role
+          : AssemblyPlan.activated(
+              role,
+              freshest); // The member is a spare whose superblock does not record its role yet.
     }
     if (!undecided) {
       throw ArrayException.failed(
@@ -333,6 +348,6 @@ final class Settlement {
     return new MemberState.Faulty(
         own == null
             ? "could not be read after a node died in the middle of a change"
-            : "the node that took it back died before it was told; re-add it");
+            : "the node that was re-adding it died before the change was complete; re-add it");
   }
 }

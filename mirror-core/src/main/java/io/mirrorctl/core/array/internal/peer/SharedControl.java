@@ -52,7 +52,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** Does what other nodes' messages ask of an array. */
+/** Executes the requests that other nodes send to a clustered array. */
 public final class SharedControl implements ArrayControl {
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
@@ -77,10 +77,13 @@ public final class SharedControl implements ArrayControl {
   private final ArrayUse use;
   private final RedoTakeover redo;
 
-  /** Whether {@link #hold} counts. */
+  /** Whether {@link #hold} is in effect. */
   private final AtomicBoolean held = new AtomicBoolean();
 
-  /** Members that have failed here, as the node knows that has this one's I/O held. */
+  /**
+   * The members whose failure on this node has been reported to the node that is holding this
+   * node's I/O.
+   */
   private final Set<Integer> told = ConcurrentHashMap.newKeySet();
 
   public SharedControl(
@@ -150,8 +153,9 @@ public final class SharedControl implements ArrayControl {
   }
 
   /**
-   * The node that re-adds a disk resets its checkpoint first unless the rebuild can resume there.
-   * Not every earlier release does so.
+   * Sets the sector from which the member's rebuild resumes. The node that re-adds a disk resets
+   * its checkpoint first unless the rebuild can resume there, but not every earlier release does
+   * so.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
@@ -218,7 +222,7 @@ public final class SharedControl implements ArrayControl {
   private static Superblock read(Member member) throws IOException {
     Superblock own = Candidate.read(member.device()).superblock();
     if (!own.deviceUuid().equals(member.uuid())) {
-      throw ArrayException.failed(member + " is another disk here");
+      throw ArrayException.failed(member + " is another disk on this node");
     }
     return own;
   }
@@ -237,14 +241,16 @@ public final class SharedControl implements ArrayControl {
     if (!member.device().isConnected()) {
       throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
     }
-    gate.checkOpen(); // else somebody else may have written there since
+    gate.checkOpen(); // Otherwise another node may have written to this slot since.
     try {
       member.exclusively(() -> {
         read(member);
         storage.writeFirstPage(member, bitmap);
       });
     } catch (DeviceException e) {
-      if (e.failure() != IoFailure.VOLATILE_LOSS) { // that says nothing against the way to it
+      if (e.failure()
+          != IoFailure
+              .VOLATILE_LOSS) { // A loss of unflushed writes does not indicate a broken path.
         throw e;
       }
     }
@@ -334,7 +340,10 @@ public final class SharedControl implements ArrayControl {
     return new Held(further, members.hasMissed());
   }
 
-  /** Another node is about to fail these members, and only this node knows why. */
+  /**
+   * Records why the given members failed. Another node is about to fail them, and only this node
+   * knows the cause.
+   */
   private void recordCauses(Set<Integer> numbers) {
     MemberSet set = members.current();
     for (Leg leg : set.receiving()) {
@@ -346,14 +355,17 @@ public final class SharedControl implements ArrayControl {
     }
   }
 
-  /** This node had given the member up, and it stays: nothing is in flight there then. */
+  /**
+   * Waits until no request is in flight on a member that this node had abandoned but that stays in
+   * the array.
+   */
   private void awaitAnswers(Member member) {
     try {
       while (member.device().owesAnswers() && !gate.isClosed()) {
         env.sleep(LOOK_AGAIN);
       }
     } catch (InterruptedException e) {
-      Thread.currentThread().interrupt(); // the node halts
+      Thread.currentThread().interrupt(); // The node is halting.
     }
   }
 
@@ -362,7 +374,7 @@ public final class SharedControl implements ArrayControl {
     Settlement settlement = readAll(OptionalLong.of(events));
     if (settlement.events() < events) {
       throw ArrayException.failed(
-          "another node wrote superblocks with events %d, here they show %d: these are not the same disks"
+          "another node wrote superblocks with event count %d, but this node reads event count %d: these are not the same disks"
               .formatted(events, settlement.events()));
     }
     goBy(settlement, settlement.set());
@@ -373,7 +385,10 @@ public final class SharedControl implements ArrayControl {
     return members.commits().reading(() -> Settlement.read(members.current(), proposed, decided));
   }
 
-  /** Every node has its slot on a member that begins to receive before I/O goes to it. */
+  /**
+   * Adopts a new member set. Every node writes its slot to a member that starts receiving writes
+   * before any I/O goes to that member.
+   */
   private void goBy(Settlement settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();
     settlement.takeOver();
@@ -394,7 +409,10 @@ public final class SharedControl implements ArrayControl {
         .forEach(member -> removed.letGoLater(member, env.io()));
   }
 
-  /** It may lack bits that were set while nothing was sent to it. */
+  /**
+   * Writes this node's slot to a member again, because it may lack bits that were set while it
+   * received no writes.
+   */
   private void introduceAgain(Leg leg) throws IOException {
     Optional<Legs.Failure> failure =
         Legs.attempt(
@@ -410,8 +428,8 @@ public final class SharedControl implements ArrayControl {
   }
 
   /**
-   * A member that does not take it is failed: its copy still records the old size, and nothing
-   * false.
+   * Resizes this node's slot. A member on which that fails is failed; its copy still records the
+   * old size, but nothing incorrect.
    */
   private void resizeSlot(MemberSet next) throws IOException {
     var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
@@ -421,7 +439,8 @@ public final class SharedControl implements ArrayControl {
       Legs.attempt(
               leg,
               one -> {
-                long _ = one.member().measure(); // its device knows of its new size from here on
+                // This updates the size that the member's device reports.
+                long _ = one.member().measure();
                 storage.introduce(one.member(), bitmap, Optional.empty());
               })
           .ifPresent(members::condemn);
@@ -460,7 +479,7 @@ public final class SharedControl implements ArrayControl {
     suspended.suspend(slot, windows);
     if (windows.isEmpty()) {
       syncGate.wake();
-      members.settleLeftOver(); // the node that refused a spare may be gone
+      members.settleLeftOver(); // The node that refused a spare may be gone.
     }
   }
 
@@ -474,7 +493,7 @@ public final class SharedControl implements ArrayControl {
       storage.clear(slot, bitmap.header());
       use.adopted(slot);
     } finally {
-      syncGate.wake(); // also if another node has to end this
+      syncGate.wake(); // This also applies if another node has to finish the takeover.
     }
   }
 

@@ -45,15 +45,18 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Copies a range from the member that reads are served from to others (resync and recovery), or
- * from another one where {@link LateData} says so. The range is held, so no write comes in between.
- * A target that fails is failed; a source that cannot be read makes way for the next one, and is
- * failed when it cannot be mended. A member that is filled gets all that can be read, and has the
- * rest in its bad-block log. If the array has checksums, {@link Reconciler} first gives the source
- * the correct data.
+ * The copy step of a resync or rebuild, which copies one range between members. The source is the
+ * member that serves reads, unless {@link LateData} requires another one. The range is locked, so
+ * no write can intervene. A target that returns an error is failed. If the source cannot be read,
+ * the next member is used, and the source is failed if it cannot be repaired. A member that is
+ * being rebuilt receives all readable data, and records the remaining sectors in its bad-block log.
+ * If the array has checksums, {@link Reconciler} first writes the correct data to the source.
  */
 public final class RangeCopy {
-  /** How often a source may return different data before it is copied unverified. */
+  /**
+   * The number of times that a source may return different data before it is copied without
+   * verification.
+   */
   private static final int MAX_ATTEMPTS = 3;
 
   private final LargestSector unit;
@@ -98,19 +101,21 @@ public final class RangeCopy {
 
   private enum Result {
     DONE,
-    /** The set has changed, ask again. */
+    /** The set of members has changed, and the caller must retry. */
     CHANGED,
-    /** It cannot be read as a whole, and is to be copied piece by piece. */
+    /** The range cannot be read as a whole, and must be copied piece by piece. */
     SICK,
-    /** The source does not have the expected checksums; nothing is copied. */
+    /** The source does not have the expected checksums, so nothing was copied. */
     SUSPECT
   }
 
   /**
-   * Makes the targets equal to the source in a range that lies inside one read unit.
+   * Makes the targets identical to the source in a range that lies within one read unit.
    *
-   * @param goesOn asked between pieces of which each may take long
-   * @return whether every wanted target holds the data now; else the set has changed, ask again
+   * @param goesOn checked between pieces, each of which may take a long time, to decide whether to
+   *     continue
+   * @return whether every wanted target now holds the data; if not, the set of members has changed
+   *     and the caller must retry
    */
   boolean copy(SectorRange range, Predicate<Leg> wanted, BooleanSupplier goesOn)
       throws IOException {
@@ -141,7 +146,7 @@ public final class RangeCopy {
     ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
     try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
-      // a member with larger sectors may have come in since they were logged
+      // A member with larger sectors may have been added since the bad blocks were logged.
       BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
       List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
       Result result = areLogged(lost, filled) ? Result.DONE : Result.CHANGED;
@@ -162,8 +167,9 @@ public final class RangeCopy {
   }
 
   /**
-   * Has targets log that they do not get these sectors; answers whether all of them have. On a
-   * clustered array that takes a change on all nodes. A member without room for them is failed.
+   * Records these sectors in the bad-block logs of the targets, and returns whether all targets
+   * have logged them. On a clustered array, this requires a change on all nodes. A member whose log
+   * has no room for them is failed.
    */
   private boolean areLogged(BadBlockLog lost, List<Leg> targets) throws IOException {
     List<Member> lacking =
@@ -300,7 +306,10 @@ public final class RangeCopy {
     return ended(failures, overwritten);
   }
 
-  /** The logged places among these sectors, which the targets were sent. Inside the gate. */
+  /**
+   * Returns, for each target, the logged bad blocks among the sectors that it was sent. The caller
+   * must be inside the I/O gate.
+   */
   private static Map<Member, BadBlockLog> overwritten(List<Leg> targets, BadBlockLog sectors) {
     Map<Member, BadBlockLog> all = new LinkedHashMap<>();
     targets.forEach(leg -> all.put(leg.member(), leg.member().overwrittenAmong(sectors)));
@@ -318,10 +327,11 @@ public final class RangeCopy {
   }
 
   /**
-   * For a range that no member has whole: each piece is taken from where reads of it go. If the set
-   * changed meanwhile nothing is written, as readers may have another member then.
+   * Copies a range that no single member holds completely, by reading each piece from the member
+   * that serves its reads. Writes nothing if the set of members has changed in the meantime,
+   * because reads may then go to another member.
    *
-   * @param unreadable the source's read error; empty if no source has the range whole
+   * @param unreadable the source's read error; empty if no member holds the whole range
    */
   private Result copyByPieces(
       SectorRange range,
@@ -361,7 +371,10 @@ public final class RangeCopy {
       }
       targets =
           targets(set, mended, wanted).stream()
-              .filter(leg -> !salvages || !isAlone(set, leg)) // whose own data that would be
+              .filter(leg ->
+                  !salvages
+                      || !isAlone(
+                          set, leg)) // The only in-sync member would just receive its own data.
               .toList();
       for (SectorRange part : readable.ranges()) {
         int at = (int) (part.startBytes() - range.startBytes());
@@ -382,7 +395,10 @@ public final class RangeCopy {
     return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;
   }
 
-  /** Whether it has in its log that it does not hold this, or can log that while it is filled. */
+  /**
+   * Returns whether the member's bad-block log already marks this range, or can do so while the
+   * member is being rebuilt.
+   */
   private boolean notesLacks(Leg leg, SectorRange range) {
     Member member = leg.member();
     return (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()))
@@ -407,8 +423,8 @@ public final class RangeCopy {
   }
 
   /**
-   * The member that reads of this range go to, of those that have all of it; if there are such, of
-   * those without a late write there.
+   * Returns the member that serves reads of this range, among the members that hold all of it.
+   * Members without a late write in the range are preferred.
    */
   private Optional<Leg> source(MemberSet set, SectorRange range) {
     Predicate<Leg> whole =
@@ -437,11 +453,12 @@ public final class RangeCopy {
   }
 
   /**
-   * Where a late write of this node may lie over newer data, by member. A copy is made from a
-   * member without one, if there is such. That holds for the first copy only: from then on the
-   * source is the member that reads go to, as on every other node (invariant I10).
+   * The ranges, by member, in which a late write of this node may have overwritten newer data. Data
+   * is copied from a member without a late write, if there is one. This applies only to the first
+   * copy. After that, the source is the member that serves reads, as on every other node (invariant
+   * I10).
    *
-   * <p>Threading: as {@link RangeCopy}.
+   * <p>Threading: the same as for {@link RangeCopy}.
    */
   private static final class LateData {
     private final Map<UUID, BadBlockLog> byMember = new HashMap<>();
@@ -457,17 +474,20 @@ public final class RangeCopy {
                           member, BadBlockLog.of(sectors).inUnitsOf(BadBlocks.PIECE_SECTORS))));
     }
 
-    /** This range in parts, so that a member was written late in all of a part or nowhere in it. */
+    /**
+     * Splits the range so that, for each member, a late write covers either all of a part or none
+     * of it.
+     */
     List<SectorRange> alike(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());
     }
 
-    /** Whether this member was written late there. */
+    /** Returns whether this member received a late write in the range. */
     boolean isOn(UUID member, SectorRange range) {
       return byMember.getOrDefault(member, BadBlockLog.EMPTY).overlaps(range);
     }
 
-    /** All members hold the same there now. */
+    /** Records that all members now hold the same data in the range. */
     void copied(SectorRange range) {
       byMember.replaceAll((_, late) -> late.without(range));
     }

@@ -26,7 +26,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Copies from the start of the array to its end what has to be copied between members.
+ * One pass over an array from start to end, which copies the ranges that need a resync or rebuild.
  *
  * <p>Threading: one thread.
  */
@@ -58,12 +58,17 @@ public final class SyncPass {
   /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
   private long reconciledUpTo;
 
-  /** The next page of checksums that members being filled get; -1 if they have all. */
+  /**
+   * The next page of checksums to copy to the members that are being rebuilt, or -1 if they have
+   * all pages.
+   */
   private int checksumPage;
 
   /**
-   * @param losses of members, as counted before the set was looked at
-   * @param deaths of nodes, as counted before the set was looked at
+   * Creates a pass.
+   *
+   * @param losses the count of member losses, read before the set of members
+   * @param deaths the count of node deaths, read before the set of members
    */
   public SyncPass(
       LargestSector unit,
@@ -103,7 +108,10 @@ public final class SyncPass {
     return set.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
   }
 
-  /** Sectors that are to be copied from here on, as far as is known now. */
+  /**
+   * Returns the number of sectors that remain to be copied from this position, as far as is
+   * currently known.
+   */
   public long remainingSectors(long from) {
     long chunkSectors = geometry.chunkSectors();
     long fill = Math.max(0, sizeSectors - Math.max(from, fillFrom));
@@ -111,8 +119,9 @@ public final class SyncPass {
   }
 
   /**
-   * The next range at or after {@code from} that has to be copied: inside one read unit and one
-   * chunk, widened to whole sectors of the members. Closes the chunks that it has passed.
+   * Returns the next range at or after {@code from} that has to be copied. The range lies within
+   * one read unit and one chunk, and is widened to whole sectors of the members. Closes the chunks
+   * that the pass has moved beyond.
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
@@ -155,8 +164,9 @@ public final class SyncPass {
   }
 
   /**
-   * The first sectors at or after {@code from} that have to be copied, as far as is known now,
-   * adjoining: so many, up to the end of the range that {@link #next} would give there, or fewer.
+   * Returns the first contiguous sectors at or after {@code from} that are currently known to need
+   * copying. The result has the requested length, extended to the end of the range that {@link
+   * #next} would return there, or is shorter if fewer sectors need copying.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long start = firstAhead(from);
@@ -184,12 +194,18 @@ public final class SyncPass {
         || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
   }
 
-  /** Whether this range is the last of its chunk: what follows belongs to another batch. */
+  /**
+   * Returns whether this range is the last one in its chunk, so that the following range belongs to
+   * another batch.
+   */
   public boolean endsChunk(SectorRange range) {
     return range.end() >= geometry.chunkRange(openChunk).end();
   }
 
-  /** First sector from here that is to be copied if the open chunk is clean; -1 if none. */
+  /**
+   * Returns the first sector from this position that has to be copied if the open chunk is clean,
+   * or -1 if there is none.
+   */
   private long firstWanted(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
     long byBitmap =
@@ -202,9 +218,9 @@ public final class SyncPass {
   }
 
   /**
-   * Copies one range that {@link #next} gave.
+   * Copies one range that {@link #next} returned.
    *
-   * @return false if the set of members is another one now and the pass has to begin again
+   * @return false if the set of members has changed and the pass has to restart
    */
   public boolean copy(SectorRange range) throws IOException {
     boolean dirty = openNeeded;
@@ -226,9 +242,9 @@ public final class SyncPass {
   }
 
   /**
-   * Checksums are discarded in whole pages, which extend beyond the open chunk. This uses them
-   * there one last time. A shared array has no window for those sectors, and only reports
-   * differences later.
+   * Reconciles the sectors outside the open chunk that share checksum pages with it. Checksums are
+   * discarded in whole pages, so this is the last chance to use them for those sectors. A shared
+   * array has no resync window for those sectors, and only reports mismatches later.
    */
   private void reconcileRestOfPages() throws IOException {
     KeptChecksums kept = checksums.kept().orElse(null);
@@ -247,12 +263,15 @@ public final class SyncPass {
     }
   }
 
-  /** Whether the members are still those with which the pass began. */
+  /** Returns whether the members are still the same as when the pass began. */
   public boolean isCurrent() {
     return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
   }
 
-  /** A member that lost what was written to it is another one, though its state has its name. */
+  /**
+   * Returns whether the set has the same members in the same states. A member that has lost writes
+   * counts as changed, even if its state has the same name.
+   */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
         || now.sizeSectors() != sizeSectors
@@ -266,14 +285,16 @@ public final class SyncPass {
                 .isPresent());
   }
 
-  /** Whether nothing is left from this sector on: what follows is {@link #finish}. */
+  /**
+   * Returns whether nothing remains from this sector on, so that the next step is {@link #finish}.
+   */
   public boolean isAtEnd(long position) {
     return position >= sizeSectors;
   }
 
   /**
-   * Makes known on disk that everything below this sector is copied, which must not be all: a
-   * member that says so is in sync after a crash.
+   * Records on disk that everything below this sector has been copied. The position must not be the
+   * end of the array, because a member with that offset counts as in sync after a crash.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -299,9 +320,9 @@ public final class SyncPass {
   }
 
   /**
-   * Gives the members that are filled the next part of the checksums, after their data.
+   * Copies the next part of the checksums to the members that are being rebuilt, after their data.
    *
-   * @return whether a part is left: {@link #finish} has to wait
+   * @return whether more parts remain, in which case {@link #finish} has to wait
    */
   public boolean copyChecksums() throws IOException {
     if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
@@ -312,8 +333,7 @@ public final class SyncPass {
   }
 
   /**
-   * The pass came to the end: what was copied is flushed, and members that were filled are in sync
-   * from now on.
+   * Completes the pass. Flushes the copied data, and marks the rebuilt members as in sync.
    *
    * @return false if another pass is needed, because chunks became dirty or the members changed
    */
@@ -338,20 +358,21 @@ public final class SyncPass {
       activated[0] =
           sameLegs(now)
               && bitmap.neededChunks() == 0
-              && cluster.deaths() == deaths; // else bits came up that were not copied
+              && cluster.deaths()
+                  == deaths; // Otherwise there are new bits whose chunks were not copied.
       return activated[0] ? activate(now, filled) : now;
     });
     return activated[0];
   }
 
-  /** The pass ends before its time; the open chunk stays needed. */
+  /** Ends the pass early. The open chunk still needs a resync. */
   public void abort() {
     closeChunk(false);
     syncGate.release();
   }
 
   /**
-   * Leaves the rest of the open chunk out, which stays needed.
+   * Skips the rest of the open chunk, which still needs a resync.
    *
    * @return the first sector after the chunk
    */
@@ -362,8 +383,8 @@ public final class SyncPass {
   }
 
   /**
-   * A source could not be read and nothing else holds its data: the members being filled cannot
-   * become members.
+   * Fails the members that are being rebuilt, because a source could not be read and no other
+   * member holds its data.
    */
   public void giveUpFilling(IOException cause) throws IOException {
     closeChunk(false);
@@ -407,7 +428,10 @@ public final class SyncPass {
     return now.withLegs(ImmutableList.copyOf(legs));
   }
 
-  /** In whatever state: the old member may have lost writes meanwhile and be filled itself. */
+  /**
+   * Returns whether a rebuilt replacement takes over this member's role. The member's state does
+   * not matter, because it may have lost writes in the meantime and be under rebuild itself.
+   */
   private static boolean isReplaced(Leg leg, MemberSet now, List<Member> filled) {
     return leg.receives()
         && now.legs().stream()

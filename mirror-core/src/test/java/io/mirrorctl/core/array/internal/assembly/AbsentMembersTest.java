@@ -26,13 +26,16 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Arrays of which a disk is missing, spoilt, another array's, or was replaced. */
+/**
+ * Tests arrays in which a disk is missing, is corrupt, belongs to another array, or was replaced.
+ */
 class AbsentMembersTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
-  private static final String NAME = "test"; // as the rig makes and assembles arrays
+  // The name under which the rig creates and assembles arrays.
+  private static final String NAME = "test";
 
-  /** What can be wrong with a disk that opens. */
+  /** The possible defects of a disk that can be opened. */
   enum Wrong {
     WIPED("not a member of an array"),
     DAMAGED("superblock is corrupt"),
@@ -104,7 +107,7 @@ class AbsentMembersTest {
         .hasMessageContaining("disk0: not a member of an array");
   }
 
-  /** A node of a cluster looks at the disks in this way before it assembles them. */
+  /** A cluster node probes the disks in this way before it assembles them. */
   @Test
   void aLookAtDisksWithoutAnythingGoodSaysWhatIsWrongWithEach() throws IOException {
     List<SimDisk> disks = disks(2);
@@ -130,7 +133,10 @@ class AbsentMembersTest {
     }
   }
 
-  /** Its number goes to the next disk that is added, which is not at hand. */
+  /**
+   * The removed disk's device number is reused by the next disk that is added, and that disk is
+   * unavailable.
+   */
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aRemovedDiskDoesNotStandForTheOneThatCameAfterIt(BitmapKind bitmap) throws Exception {
@@ -154,7 +160,7 @@ class AbsentMembersTest {
     }
   }
 
-  /** disk0 gives its role to "fresh", and is let go. */
+  /** Replaces disk0 with the disk "fresh", and removes disk0. */
   private static List<SimDisk> replaced(int members) throws Exception {
     List<SimDisk> disks = disks(members);
     createArray(BitmapKind.INTERNAL, disks);
@@ -194,7 +200,9 @@ class AbsentMembersTest {
     }
   }
 
-  /** It knows that it was to be replaced, and nobody is there who could say what came of it. */
+  /**
+   * The disk records that it was being replaced, and no other disk is present to show the outcome.
+   */
   @Test
   void aReplacedDiskDoesNotStartAloneWithRun() throws Exception {
     for (int members = 1; members <= 2; members++) {

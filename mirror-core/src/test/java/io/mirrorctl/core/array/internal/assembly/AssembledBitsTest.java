@@ -48,7 +48,7 @@ import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Which bits an assembly takes for true. */
+/** Tests which bitmap bits an assembly trusts. */
 class AssembledBitsTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = RUN.withForce(true);
@@ -104,7 +104,10 @@ class AssembledBitsTest {
     assertThat(superblock(done.get(0)).isClean()).isTrue();
   }
 
-  /** From this operation on, of all disks together, everything fails: the program has died. */
+  /**
+   * Simulates a crash by failing all operations from the given one onward, counted across all
+   * disks.
+   */
   private static AtomicInteger dieAt(int operation, List<SimDisk> disks) {
     AtomicInteger left = new AtomicInteger(operation);
     disks.forEach(disk ->
@@ -116,7 +119,10 @@ class AssembledBitsTest {
     return left;
   }
 
-  /** Assembles without copying a chunk, then cuts the power; empty if it did not get so far. */
+  /**
+   * Assembles the array without copying any chunk, and then cuts the power. Returns empty if the
+   * assembly did not complete.
+   */
   private static Optional<ArrayStatus> assembleAndCut(List<SimDisk> disks) throws IOException {
     List<Unclosable> held = disks.stream().map(Unclosable::new).toList();
     MirrorArray array;
@@ -131,7 +137,7 @@ class AssembledBitsTest {
     return Optional.of(array.status());
   }
 
-  /** The cut first: a thread of the dead array must not find its disks alive again. */
+  /** Cuts the power first, so that no thread of the dead array can use its disks again. */
   private static void cut(List<SimDisk> disks) {
     disks.forEach(disk -> disk.powerCut(new Random(disks.size())));
     disks.forEach(disk -> disk.hook(_ -> {}));
@@ -198,7 +204,7 @@ class AssembledBitsTest {
     for (SimDisk disk : after.subList(0, 2)) {
       rewriteHeader(disk, 1, h -> h.eventsCleared(1000));
     }
-    // written by node 2 while disk2 was away, and cleared by it
+    // Node 2 wrote this while disk2 was missing, and then cleared the bit.
     for (SimDisk disk : after.subList(0, 2)) {
       disk.corrupt(dataStart(disk) + MIB, bytes(8, 512));
     }

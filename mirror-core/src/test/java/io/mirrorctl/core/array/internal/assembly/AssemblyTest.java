@@ -40,13 +40,13 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Which disks are taken for members. */
+/** Tests which disks an assembly accepts as members. */
 class AssemblyTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = RUN.withForce(true);
   private static final int MIB = 1 << 20;
 
-  // ---- who is a member
+  // ---- Member selection
 
   @Test
   void aMemberThatMissedAChangeIsLeftOutAndItsDataIsNotRead() throws Exception {
@@ -79,7 +79,10 @@ class AssemblyTest {
     refused(ArrayException.Reason.FAILED, "none of its disks", () -> assemble(List.of()));
   }
 
-  /** Another disk may have had its number since, and be the only one with newer data. */
+  /**
+   * Another disk may have reused its device number since then, and may be the only one with newer
+   * data.
+   */
   @Test
   void afterADeathWhileADiskWasTakenBackTheArrayStartsWithRun() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
@@ -92,7 +95,7 @@ class AssemblyTest {
       mirror.array().members().reAdd("disk1");
     }
     List<SimDisk> after = reopen(disks);
-    after.get(1).corrupt(4096, before); // the others were told first
+    after.get(1).corrupt(4096, before); // The other superblocks were written first.
     refused(ArrayException.Reason.PROTECTED, "--run starts the array", () -> assemble(after));
     List<SimDisk> then = again(after);
     try (LocalMirror mirror = assemble(RUN, then)) {
@@ -103,7 +106,7 @@ class AssemblyTest {
     }
   }
 
-  /** A10: two halves go on alone, and no check sees that they differ. */
+  /** A10: two members are used separately (split brain), and no check detects that they differ. */
   @Test
   void twoHalvesThatEachWentOnAloneAreRefusedWhateverTheirEvents() throws Exception {
     for (boolean equalEvents : new boolean[] {true, false}) {
@@ -119,12 +122,12 @@ class AssemblyTest {
       List<SimDisk> halves = again(disks);
       refused(
           ArrayException.Reason.PROTECTED,
-          "went on without the other",
+          "continued without the other",
           () -> assemble(RUN, halves));
       List<SimDisk> turned = again(List.of(halves.get(1), halves.get(0)));
       refused(
           ArrayException.Reason.PROTECTED,
-          "went on without the other",
+          "continued without the other",
           () -> assemble(RUN, turned));
     }
   }
@@ -155,10 +158,11 @@ class AssemblyTest {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 3);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
-      mirror.array().members().fail("disk0"); // left by disk2, when disk1 was out
+      // disk2 continues without disk0, while disk1 is failed.
+      mirror.array().members().fail("disk0");
       mirror.array().members().reAdd("disk1");
       awaitInSync(mirror);
-      mirror.array().members().fail("disk2"); // now disk1 is the array
+      mirror.array().members().fail("disk2"); // disk1 is now the only member.
       write(mirror, 0, 5, 4096);
     }
     List<SimDisk> after = reopen(disks);
@@ -211,7 +215,8 @@ class AssemblyTest {
     List<SimDisk> after = reopen(disks);
     after.get(2).corrupt(4096, head);
     long events = superblock(after.get(1)).events();
-    rewrite(after.get(2), own -> own.events(events - 1)); // as it was before the last change
+    // This restores the state before the last change.
+    rewrite(after.get(2), own -> own.events(events - 1));
     CountDownLatch looked = new CountDownLatch(1);
     long dataStart = dataStart(after.get(2));
     after
@@ -241,9 +246,9 @@ class AssemblyTest {
     }
   }
 
-  // ---- reading only
+  // ---- Read-only arrays
 
-  /** As mdadm's test 00readonly. */
+  /** Corresponds to mdadm's test 00readonly. */
   @ParameterizedTest
   @EnumSource
   void aReadOnlyArrayWritesNothingWhateverHappens(BitmapKind kind) throws Exception {
@@ -278,7 +283,7 @@ class AssemblyTest {
     }
   }
 
-  // ---- which bits count
+  // ---- Valid bits
 
   @Test
   void dataThatBeginsInsideASectorIsRefused() throws Exception {
@@ -313,7 +318,9 @@ class AssemblyTest {
     }
   }
 
-  /** It may have taken the member's place since, and be the only one that knows. */
+  /**
+   * The disk may have replaced the member since then, and may be the only one that records this.
+   */
   @Test
   void aDiskThatWasToReplaceTheOnlyMemberIsMissed() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);

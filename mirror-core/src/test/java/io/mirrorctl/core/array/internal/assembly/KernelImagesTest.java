@@ -30,7 +30,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Arrays that a Linux kernel made and left. */
+/** Tests arrays that a Linux kernel created and used. */
 class KernelImagesTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
@@ -67,7 +67,7 @@ class KernelImagesTest {
     return all.array();
   }
 
-  /** The chunks whose bits are set in any slot of the first member. */
+  /** Returns the chunks whose bits are set in any slot of the first member. */
   private static Set<Long> dirtyChunks(SimDisk disk) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(disk);
     Set<Long> dirty = new HashSet<>();
@@ -131,7 +131,10 @@ class KernelImagesTest {
     }
   }
 
-  /** What was never written may differ: in chunks that have no state yet, and in clean ones. */
+  /**
+   * Data that was never written may differ, both in chunks that have no state yet and in clean
+   * chunks.
+   */
   @Test
   void anInternalBitmapTakesThePlaceOfALocklessOneAndAllIsCopied() throws Exception {
     List<SimDisk> disks = disks(KernelFixture.LOCKLESS);
@@ -144,7 +147,8 @@ class KernelImagesTest {
     }
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       assertThat(mirror.array().notices())
-          .anyMatch(notice -> notice.contains("in place of its lockless one"));
+          .anyMatch(
+              notice -> notice.contains("its lockless bitmap was replaced by an internal bitmap"));
       ArrayRig.awaitInSync(mirror);
       check(KernelFixture.LOCKLESS, wholeArray(mirror));
     }
@@ -175,7 +179,10 @@ class KernelImagesTest {
     return mirror.array().status().bitmapChunkBytes();
   }
 
-  /** Where members differ the first one counts, as it does for the kernel. */
+  /**
+   * Checks the array's content. Where the members differ, the first one is authoritative, as it is
+   * for the kernel.
+   */
   private static void check(KernelFixture fixture, byte[] array) throws Exception {
     assertThat(sha256(array))
         .isEqualTo(fixture.facts().get("kernel_check").get("sha256").asString());

@@ -38,7 +38,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Disks that somebody else has taken since they were members: nothing is written to them. */
+/**
+ * Tests that nothing is written to disks that have been reused for other data since they were
+ * members.
+ */
 class TakenDisksTest {
   private static final ArrayOptions RUN = ArrayOptions.DEFAULT.withRun(true);
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
@@ -49,14 +52,14 @@ class TakenDisksTest {
     return disks;
   }
 
-  /** Gives the disk one partition, with an encrypted volume in it. */
+  /** Creates one partition on the disk, containing an encrypted volume. */
   private static void take(SimDisk disk) {
     byte[] volume = "LUKS\u00ba\u00be".getBytes(StandardCharsets.ISO_8859_1);
     disk.corrupt(disk.sizeBytes() / 2, Arrays.copyOf(volume, 512));
     partition(disk, 8);
   }
 
-  /** Gives the disk one partition, from its middle on. */
+  /** Creates one partition that starts in the middle of the disk. */
   private static void partition(SimDisk disk, int sectors) {
     int start = Math.toIntExact(disk.sizeBytes() / 2 / 512);
     byte[] sector = new byte[512];
@@ -95,12 +98,15 @@ class TakenDisksTest {
     }
 
     List<SimDisk> after = reopen(disks);
-    try (LocalMirror mirror = assemble(after)) { // what was found is gone
+    try (LocalMirror mirror = assemble(after)) { // The foreign data has been erased.
       assertThat(ArrayRig.state(mirror, after.get(1))).isInstanceOf(MemberState.InSync.class);
     }
   }
 
-  /** Random bytes have no name: the array's own are on the other member, too. */
+  /**
+   * Random bytes have no recognizable signature. They are foreign because the array's own data
+   * would also be on the other member.
+   */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void aPartitionWithDataThatNoOtherMemberHasIsSomebodyElses(boolean tableOnBoth)
@@ -125,10 +131,10 @@ class TakenDisksTest {
       assertRefused(() -> assemble(RUN, reopen(taken)));
     }
     assemble(FORCE, reopen(taken)).close();
-    assemble(reopen(taken)).close(); // the table is gone
+    assemble(reopen(taken)).close(); // The partition table has been erased.
   }
 
-  /** Else it would be read, and copied to the others after a crash. */
+  /** Otherwise the foreign data would be read, and copied to the other members after a crash. */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void oneThatIsForcedGetsTheDataOfTheOthers(boolean named) throws IOException {
@@ -149,7 +155,7 @@ class TakenDisksTest {
     assertThat(disk.peek(middle, 100 << 10)).isEqualTo(disks.get(1).peek(middle, 100 << 10));
   }
 
-  /** Nothing of the array is there, so Linux never reads them. */
+  /** These sectors hold no array data, so Linux never reads them. */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void sectorsThatNobodyNeedsMayBeUnreadable(boolean force) throws IOException {
@@ -164,7 +170,7 @@ class TakenDisksTest {
     }
   }
 
-  /** Its last sector has no bits, only the trace. */
+  /** The last sector of the bitmap contains no bits, only the trace. */
   @Test
   void theEndOfABitmapMayBeUnreadable() throws IOException {
     List<SimDisk> disks = members();
@@ -213,10 +219,10 @@ class TakenDisksTest {
 
       awaitInSync(mirror);
     }
-    assemble(reopen(disks)).close(); // nothing is left of the partition
+    assemble(reopen(disks)).close(); // No part of the partition remains.
   }
 
-  /** It is larger than the array, so that nothing would ever be written there. */
+  /** The disk is larger than the array, so the array would never overwrite its end. */
   @Test
   void nothingOfAnotherArrayIsLeftAtTheEndOfOneThatIsAdded() throws IOException {
     List<SimDisk> disks = members();
@@ -242,7 +248,7 @@ class TakenDisksTest {
         .containsExactly(SuperblockErasure.usualPlace());
   }
 
-  /** Else what the bitmap does not know of would stay, and be read as the array's. */
+  /** Otherwise data that the bitmap does not track would remain, and be read as array data. */
   @Test
   void oneWithDataThatHasNoNameDoesNotComeBackEither() throws IOException {
     List<SimDisk> disks = members();

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.assembly;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.simulation.SimDisk;
 
-/** A disk that stays open when its array gives it up, so that its power can be cut. */
+/** A disk that stays open when its array closes it, so that its power can still be cut. */
 final class Unclosable extends ForwardingDevice {
   Unclosable(SimDisk disk) {
     super(disk);

@@ -33,12 +33,15 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** What {@link RedoCrashTest} does not show: other clients, errors, and what operators do. */
+/**
+ * Tests the aspects of atomic writes that {@link RedoCrashTest} does not cover: other clients,
+ * errors, and operator actions.
+ */
 class AtomicWritesTest {
   private static final int AT = 1024;
   private static final int LENGTH = 2048;
 
-  /** Sectors of a disk that the write changes. */
+  /** The disk sectors that the write modifies. */
   private static final SectorRange IN_PLACE = SectorRange.coveringBytes((1 << 20) + AT, LENGTH);
 
   private final List<SimDisk> disks = RedoBench.disks(created());
@@ -74,7 +77,10 @@ class AtomicWritesTest {
     return operation.kind() == SimOperation.Kind.WRITE && operation.touches(IN_PLACE);
   }
 
-  /** What was on the disks when a member had a sector of the write, and the other nothing. */
+  /**
+   * Returns the disk images at a point where one member had a sector of the write and the other had
+   * none.
+   */
   private List<DiskImage> cutOff() throws IOException {
     write(1);
     List<DiskImage> left = new ArrayList<>();
@@ -164,7 +170,7 @@ class AtomicWritesTest {
     assertThat(read(array)).containsOnly(3);
   }
 
-  /** At each of its operations in turn. */
+  /** The member fails at each of the write's operations in turn. */
   @Test
   void itIsWrittenThoughAMemberFails() throws IOException {
     List<DiskImage> images = disks.stream().map(DiskImage::of).toList();
@@ -266,7 +272,10 @@ class AtomicWritesTest {
         .isEqualTo(taken == null ? before * 512L - 3 * 4096 : after * 512L);
   }
 
-  /** Writes fail from one of them on: on the first members, so many times. */
+  /**
+   * Makes writes fail on the first {@code members} disks, {@code count} times, starting with write
+   * number {@code from}.
+   */
   private static List<SimDisk> failing(List<DiskImage> images, int from, int members, int count) {
     List<SimDisk> failing = RedoBench.disks(images);
     for (SimDisk disk : failing.subList(0, members)) {
@@ -291,7 +300,7 @@ class AtomicWritesTest {
         try {
           one = RedoBench.assemble(bad, Thread::startVirtualThread);
         } catch (IOException e) {
-          continue; // the array could not be started
+          continue; // The array could not be started.
         }
         Throwable failed =
             catchThrowable(() -> one.device().writeAtomically(AT, ArrayRig.filled(2, LENGTH)));

@@ -20,9 +20,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.Executor;
 
-/** Small arrays of two members that have a redo area, in the hands of one thread. */
+/** A single-threaded fixture of small two-member arrays that have a redo area. */
 final class RedoBench {
-  /** What clients have. */
+  /** The number of sectors available to clients. */
   static final int SECTORS = 2 * CrashBench.CHUNK_SECTORS;
 
   private static final int MOST_BYTES = 4096;
@@ -31,7 +31,7 @@ final class RedoBench {
 
   private RedoBench() {}
 
-  /** Two disks of an array that was stopped. */
+  /** Returns the two disks of a stopped array. */
   static List<DiskImage> create(BitmapKind kind) throws IOException {
     List<SimDisk> disks = new ArrayList<>();
     for (int i = 0; i < 2; i++) {
@@ -72,23 +72,23 @@ final class RedoBench {
     return disks;
   }
 
-  /** All that clients have, and no more. */
+  /** Reads exactly the sectors that are available to clients. */
   static byte[] read(MirrorArray array) throws IOException {
     byte[] data = new byte[SECTORS * 512];
     array.device().read(0, ByteBuffer.wrap(data));
     return data;
   }
 
-  /** Where on the disk the only place of the area begins. */
+  /** Returns the disk position of the only entry in the redo area. */
   static long place(long dataOffset) {
     return dataOffset * SectorRange.SECTOR_BYTES + SECTORS * 512L;
   }
 
   /**
-   * Linux or an earlier release has the array for a while: it writes the superblocks first, and
-   * then data, and knows of no redo area.
+   * Simulates temporary use of the array by Linux or an earlier release, which is unaware of the
+   * redo area and writes the superblocks before the data.
    *
-   * @param keeps a planted bug: whether it leaves the sign that there is one
+   * @param keeps a planted bug: whether the flag for the redo area stays set
    */
   static void useElsewhere(List<SimDisk> disks, int sector, byte[] data, boolean keeps)
       throws IOException {

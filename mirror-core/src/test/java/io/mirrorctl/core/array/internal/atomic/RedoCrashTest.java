@@ -31,16 +31,16 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /**
- * Atomic writes, and power cuts at every point of them and of what is done about them afterwards.
+ * Tests atomic writes with a power cut at every point of the write and of the subsequent recovery.
  */
 class RedoCrashTest {
   private static final int FIRST = 3;
   private static final int COUNT = 2;
 
   private enum Operation {
-    /** Sectors are written together. */
+    /** Writes the sectors atomically. */
     ATOMIC,
-    /** The same sectors are written durably, as all clients write. */
+    /** Writes the same sectors with an ordinary durable write. */
     PLAIN,
     FAIL_1,
     /** The array is stopped and assembled again. */
@@ -130,7 +130,10 @@ class RedoCrashTest {
     live(BitmapKind.INTERNAL, "ATOMIC PLAIN");
   }
 
-  /** What is given back is given back again after a crash, and never what clients have by then. */
+  /**
+   * A release of the redo area is repeated after a crash, but never affects sectors that clients
+   * own by then.
+   */
   @Tag("slow")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
@@ -162,9 +165,9 @@ class RedoCrashTest {
     assertThat(points.cuts()).isGreaterThan(10);
   }
 
-  // ---- planted bugs
+  // ---- Planted bugs
 
-  /** Some durable writes are not durable: those in the redo area of so many bytes. */
+  /** Plants a bug: durable writes of the selected lengths to the redo area are not durable. */
   private static UnaryOperator<BlockDevice> notDurable(IntPredicate lengths) {
     return disk ->
         new ForwardingDevice(disk) {

@@ -25,17 +25,23 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * Takes disks with a redo area into use after a power cut, and sees that each atomic write is there
- * as a whole or not at all: with both members, with either alone, after another power cut while it
- * was being finished, and after a program has had the array that knows nothing of it. What is
- * written then is never undone.
+ * Assembles disks with a redo area after a power cut, and checks that each atomic write is applied
+ * entirely or not at all. It checks with both members, with each member alone, after a second power
+ * cut during recovery, and after use by a program that is unaware of the redo area. Data written
+ * afterwards must never be undone.
  */
 final class RedoPowerBack {
-  /** Who else has the disks between the power cut and this program. */
+  /**
+   * The other program, if any, that uses the disks between the power cut and this program's
+   * restart.
+   */
   enum Guest {
-    /** Who knows of no redo area, and says so by its superblocks. */
+    /** A program that is unaware of the redo area, and whose superblocks show that. */
     STRANGER,
-    /** A planted bug: the same, and the superblocks do not tell. */
+    /**
+     * A planted bug: a program that is unaware of the redo area, but whose superblocks do not show
+     * that.
+     */
     SILENT_STRANGER
   }
 
@@ -51,8 +57,10 @@ final class RedoPowerBack {
   private long outcomes;
 
   /**
-   * @param first of the sectors that are written together
-   * @param plain versions of them that need not be there as a whole
+   * Creates a check for one group of sectors.
+   *
+   * @param first the first of the sectors that are written together
+   * @param plain the versions of those sectors that need not be atomic
    */
   RedoPowerBack(int first, int count, Set<Integer> plain, Guest guest) {
     this.first = first;
@@ -92,7 +100,9 @@ final class RedoPowerBack {
   }
 
   /**
-   * @param from the first sector that matters
+   * Returns a hash of the images and the promised versions.
+   *
+   * @param from the first relevant sector
    */
   private static HashCode fingerprint(List<DiskImage> images, int[] promised, long from) {
     List<HashCode> all = new ArrayList<>();
@@ -106,9 +116,9 @@ final class RedoPowerBack {
   }
 
   /**
-   * What is written from now on lasts, whatever was left of an atomic write.
+   * Checks that new writes persist, regardless of what remained of an atomic write.
    *
-   * @return which of the disks are in sync
+   * @return the indexes of the in-sync disks
    */
   private List<Integer> goOn(List<SimDisk> disks, SectorOracle oracle, int[] promised)
       throws IOException {
@@ -148,7 +158,7 @@ final class RedoPowerBack {
     }
   }
 
-  /** The power goes again at any point of the start. */
+  /** Cuts the power again at every point of the startup. */
   private void checkInterrupted(List<DiskImage> images, SectorOracle oracle, int[] promised)
       throws IOException {
     DiskLog log = new DiskLog(() -> promised);
@@ -166,7 +176,7 @@ final class RedoPowerBack {
                 List<SimDisk> both = RedoBench.disks(left);
                 MirrorArray array = RedoBench.assemble(both, Runnable::run);
                 checkWhole(array, oracle, owed);
-                for (int disk : inSync(array, both)) { // the other one is lost, too
+                for (int disk : inSync(array, both)) { // The other disk is lost as well.
                   List<DiskImage> alone = List.of(left.get(disk));
                   if (seenData.add(fingerprint(alone, owed, DATA_START))) {
                     checkWhole(

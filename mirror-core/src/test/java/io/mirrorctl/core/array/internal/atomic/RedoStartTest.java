@@ -33,9 +33,7 @@ import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/**
- * What an array with a redo area is like when it starts, after all that may have happened to it.
- */
+/** Tests the startup of an array with a redo area after various histories. */
 class RedoStartTest {
   private static final long DATA_START = 2048;
   private static final long CLIENT_BYTES = RedoBench.SECTORS * 512L;
@@ -105,7 +103,8 @@ class RedoStartTest {
   @Test
   void whatOneMemberStillHoldsOfAnAtomicWriteIsNotFinishedAfterAnotherProgram() throws IOException {
     List<SimDisk> left = RedoBench.disks(cutOffAfterItWasInPlace());
-    left.getFirst().corrupt((DATA_START + PLACE) * 512, new byte[4096]); // done with there
+    // The entry has been completed on this member.
+    left.getFirst().corrupt((DATA_START + PLACE) * 512, new byte[4096]);
     byte[] newer = ArrayRig.bytes(9, 512);
     RedoBench.useElsewhere(left, 0, newer, false);
     MirrorArray _ = assemble(left);
@@ -116,7 +115,9 @@ class RedoStartTest {
     assertThat(read(array, 0, 512)).isEqualTo(newer);
   }
 
-  /** Zeroes are on both disks, and in both redo areas as well. */
+  /**
+   * Returns images in which the zeroes are in place on both disks and are also in both redo areas.
+   */
   private List<DiskImage> cutOffAfterItWasInPlace() throws IOException {
     List<DiskImage> left = new ArrayList<>();
     disks
@@ -220,7 +221,7 @@ class RedoStartTest {
     assertThat(array.device().extents(0, 4096)).noneMatch(BlockDevice.Extent::zero);
   }
 
-  /** Its only place would be that of the first node. */
+  /** The only redo entry would belong to the first node. */
   @Test
   void anArrayWithAnAreaGetsNoBitmapForMoreNodes() throws IOException {
     MirrorArray before = assemble(disks);
@@ -256,7 +257,7 @@ class RedoStartTest {
     }
   }
 
-  /** Its end is hidden here, and other nodes must not take it for data. */
+  /** This node hides the end of the array, and other nodes must not treat it as data. */
   @Test
   void whoFailsToRecordAnAreaLetsNobodyInWhoDoesNotKnowOfIt() throws IOException {
     MirrorArray before = assemble(disks);

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 
 class RedoTakeoverTest {
 
-  /** All nodes wait for it, and only people can say that the write may be lost. */
+  /** All nodes wait for the takeover, and only an operator may decide to discard the write. */
   @Test
   void whoCannotReadWhatADeadNodeLeftSaysHowToGoOn() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);

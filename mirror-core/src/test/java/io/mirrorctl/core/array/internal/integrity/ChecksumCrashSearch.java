@@ -33,28 +33,28 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * Lets an array on a {@link ChecksumBench} live through workloads, and judges every outcome of
- * every power cut: by the bytes on the disks (I13), and by what an array says that starts on them
- * (I14); with all members, and with each one alone.
+ * Runs workloads on an array in a {@link ChecksumBench}, and verifies every outcome of every power
+ * cut. It checks the bytes on the disks (I13) and the reports of an array assembled from them
+ * (I14), both with all members and with each member alone.
  */
 final class ChecksumCrashSearch {
-  /** One thing that a client, an operator or the array's own threads do. */
+  /** One action of a client, an operator or the array's background threads. */
   enum Step {
-    /** In the first chunk and the first page. */
+    /** Writes to the first chunk and the first page. */
     WRITE_0,
-    /** In the second chunk, and the page that lies in both. */
+    /** Writes to the second chunk, in the page that spans both chunks. */
     WRITE_4,
-    /** A sector of the first block. */
+    /** Writes one sector of the first block. */
     PART,
-    /** The first block, and a sector of the next. */
+    /** Trims the first block and one sector of the next. */
     TRIM,
     /** Idle bits are cleared. */
     SWEEP,
-    /** Notes go to their pages. */
+    /** Pending checksums are stored in their pages. */
     STORE,
-    /** Unknown pages are made from the data. */
+    /** Unknown pages are computed from the data. */
     FILL,
-    /** Needed chunks are copied, and members filled. */
+    /** Chunks that need a resync are copied, and members are rebuilt. */
     COPY,
     CHECK,
     /** The array is stopped and assembled again. */
@@ -83,9 +83,9 @@ final class ChecksumCrashSearch {
   }
 
   /**
-   * Throws an error that names the workload unless everything held.
+   * Runs a workload, and throws an error that names it if an invariant is violated.
    *
-   * @return false if the array has refused a step; those before it are judged
+   * @return false if the array rejected a step; the preceding steps are still verified
    */
   boolean judge(List<Step> steps) {
     try {
@@ -146,7 +146,10 @@ final class ChecksumCrashSearch {
     }
   }
 
-  /** Nothing is called wrong; and a whole array with checksums gets them for all blocks. */
+  /**
+   * Checks that no data is reported as corrupt, and that a complete array with checksums computes
+   * them for all blocks.
+   */
   private static void goOn(List<SimDisk> members) throws IOException {
     boolean isToBeCovered;
     try (MirrorArray array = ChecksumBench.assemble(members)) {

@@ -15,8 +15,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Every outcome of a power cut leaves only true checksums (I13): {@link ChecksumCrashSearch}. Names
- * such as C1 are those of {@link PlantedChecksumBugsTest}.
+ * Uses {@link ChecksumCrashSearch} to test that every outcome of a power cut leaves only correct
+ * checksums (I13). Names such as C1 refer to {@link PlantedChecksumBugsTest}.
  */
 @ExtendWith(Silent.class)
 class ChecksumCrashTest {
@@ -71,7 +71,9 @@ class ChecksumCrashTest {
     search("SHRINK WRITE_0 SWEEP GROW FILL");
   }
 
-  /** The member misses a mark and a page whose chunk is clean, so no copy of data comes there. */
+  /**
+   * The member misses a mark and a page whose chunk is clean, so no data is copied to that chunk.
+   */
   @Tag("slow")
   @Test
   void whileAMemberReturns() throws IOException {

@@ -57,8 +57,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Orders of events in which careless code calls good data wrong (I13), or wrong data good (I14), on
- * an array that one node uses. Names such as C3 are those of {@link PlantedChecksumBugsTest}.
+ * Tests orderings of events in which a naive implementation would report correct data as corrupt
+ * (I13) or corrupt data as correct (I14), on an array that one node uses. Names such as C3 refer to
+ * {@link PlantedChecksumBugsTest}.
  */
 @ExtendWith(Silent.class)
 class ChecksumSchedulesTest {
@@ -127,7 +128,7 @@ class ChecksumSchedulesTest {
     }
   }
 
-  /** C12: the disks have the new data, and the write has not made its note yet. */
+  /** C12: the disks have the new data, but the write has not yet recorded its checksum. */
   @Test
   void aReadThatSeesAWriteBeforeItsNoteWaitsForIt() throws Exception {
     MirrorArray[] array = new MirrorArray[1];
@@ -163,7 +164,7 @@ class ChecksumSchedulesTest {
     };
   }
 
-  /** C7: its old page and its old data agree with each other. */
+  /** C7: the disk's old page and its old data are consistent with each other. */
   @Test
   void aPageIsNotPutTogetherFromADiskThatDroppedWrites() throws IOException {
     byte[] oldPage = disks.getFirst().peek(DATA + AREA.pageAt(0), BLOCK_BYTES);
@@ -182,7 +183,7 @@ class ChecksumSchedulesTest {
     }
   }
 
-  /** The disk's server restarts, and has lost the page that it had answered. */
+  /** The disk server restarts and loses a page whose write it had acknowledged. */
   @Test
   void aPageThatWasLostBeforeItsFlushIsWrittenAgain() throws IOException {
     long page = DATA + AREA.pageAt(0);
@@ -211,7 +212,7 @@ class ChecksumSchedulesTest {
     assertThat(new ChecksumOracle().isCovered(List.of(disks.get(1)))).isTrue();
   }
 
-  /** C16: it has lost the page, and no copy of data comes to that clean chunk. */
+  /** C16: the member has lost the page, and no data is copied to that clean chunk. */
   @Test
   void aMemberThatReturnsGetsThePageThatItMissed() throws IOException {
     byte[] oldPage = disks.get(1).peek(DATA + AREA.pageAt(0), BLOCK_BYTES);
@@ -245,7 +246,7 @@ class ChecksumSchedulesTest {
     }
   }
 
-  /** The disks hold the old block, and clients are shown the new one. */
+  /** The disks hold the old block, while clients read the new one. */
   @Test
   void aCutOffAtomicWriteThatAReadOnlyArrayShowsIsNotWrong() throws IOException {
     List<DiskImage> cutOff = new ArrayList<>();
@@ -277,7 +278,9 @@ class ChecksumSchedulesTest {
     }
   }
 
-  /** C6: a value made from the rotten half would have the good one overwritten. */
+  /**
+   * C6: a checksum computed from the corrupt member would cause the correct copy to be overwritten.
+   */
   @Test
   void noValueIsMadeWhileAMemberIsAway() throws IOException {
     try (MirrorArray array = assemble(disks)) {
@@ -314,7 +317,7 @@ class ChecksumSchedulesTest {
     }
   }
 
-  /** The page is stored after the new disk has got its older state. */
+  /** The page would be stored after the new disk has received its older version. */
   @Test
   void aPageIsNotStoredWhileADiskIsFilled() throws IOException {
     SimDisk added = ChecksumBench.disk(2);

@@ -43,11 +43,14 @@ import java.util.regex.Pattern;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** How an array gets checksums, keeps them and loses them (I13). */
+/** Tests how an array enables, maintains and loses checksums (I13). */
 @ExtendWith(Silent.class)
 class ChecksumsTest {
 
-  /** All has values, none accuses good data, and they find rot in the last block. */
+  /**
+   * Asserts that all blocks have checksums, that none of them flags correct data, and that they
+   * detect corruption in the last block.
+   */
   private static void assertCovered(LocalMirror mirror, SimDisk disk) throws IOException {
     awaitInSync(mirror);
     assertThat(status(mirror).coveredBytes()).isEqualTo(mirror.sizeBytes());
@@ -62,7 +65,8 @@ class ChecksumsTest {
     ArrayCreation.plan(ChecksumRig.request(disks, 0).withChecksums(Verify.ALL), Env.system())
         .write();
     try (LocalMirror mirror = assemble(disks)) {
-      assertThat(mirror.sizeBytes()).isEqualTo((7 << 20) - 4 * BLOCK); // label, marks, two pages
+      // The label, the marks and two pages.
+      assertThat(mirror.sizeBytes()).isEqualTo((7 << 20) - 4 * BLOCK);
       assertThat(mirror.array().notices()).isEmpty();
       assertThat(status(mirror).verify()).isEqualTo(Verify.ALL);
       assertCovered(mirror, disks.get(0));
@@ -113,7 +117,7 @@ class ChecksumsTest {
     }
   }
 
-  /** One disk may be an older state of itself, which still has the sign. */
+  /** One disk may have reverted to an older state that still has the checksum flag. */
   @Test
   void whatAnotherProgramWroteMakesThemVoidNotWrong() throws IOException {
     List<SimDisk> disks = covered(2);
@@ -122,7 +126,7 @@ class ChecksumsTest {
       disk.corrupt(dataStart(disk), bytes(7, BLOCK));
     }
     try (LocalMirror mirror = assemble(disks)) {
-      assertThat(mirror.array().notices()).singleElement().asString().contains("made anew");
+      assertThat(mirror.array().notices()).singleElement().asString().contains("being recomputed");
       assertCovered(mirror, disks.get(0));
     }
     assertThat(superblock(disks.get(1).reopen()).keepsChecksums()).isTrue();

@@ -8,7 +8,10 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Bugs of the checksums, each put into the product's source, and the test that has to find it. */
+/**
+ * Plants checksum bugs in the product's source, one at a time, and verifies that the designated
+ * test detects each.
+ */
 @Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedChecksumBugsTest {
@@ -16,8 +19,10 @@ class PlantedChecksumBugsTest {
   private static final String ACCUSED = "I14:";
 
   /**
-   * @param test of this package, as {@code Class#method}
-   * @param complaint a part of what that test says then
+   * A planted bug and the test that must detect it.
+   *
+   * @param test a test in this package, as {@code Class#method}
+   * @param complaint a part of the failure message that the test must produce
    */
   record Sought(PlantedBug bug, String test, String complaint) {
     @Override

@@ -37,8 +37,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * As {@link ChecksumSchedulesTest}, on an array that three nodes share. One thread acts for all of
- * them, so no node writes where another one has its window.
+ * Like {@link ChecksumSchedulesTest}, but on an array that three nodes share. One thread acts for
+ * all nodes, so no node writes inside another node's window.
  */
 @ExtendWith(Silent.class)
 class SharedChecksumsTest {
@@ -130,7 +130,7 @@ class SharedChecksumsTest {
     assertThat(swept).isTrue();
   }
 
-  /** C15: the marks move from a slot that is not read yet to one that is. */
+  /** C15: the marks move from a slot that has not been read yet to one that has. */
   @Test
   void aTakeoverBetweenTheReadsOfTwoSlotsHidesNoWrite() throws IOException {
     writeAndSweep(third.array(), 0, 1);
@@ -163,7 +163,7 @@ class SharedChecksumsTest {
     assertCovered();
   }
 
-  /** C17: it has missed that the marks were set. */
+  /** C17: the member missed the writes that set the marks. */
   @Test
   void aMemberThatIsFilledGetsTheMarksOfAllSlots() throws IOException {
     byte[] unmarked = disks.get(1).peek(DATA + AREA.marksAt(second.slot(), 0), BLOCK_BYTES);
@@ -175,7 +175,7 @@ class SharedChecksumsTest {
     assertTrueOnDisks(disks);
   }
 
-  /** C18: the copy of its older marks reaches the member after its newer ones. */
+  /** C18: the copy of the node's older marks reaches the member after its newer marks. */
   @Test
   void aNodeWritesAllItsMarksAgainAfterAChangeOfMembers() throws IOException {
     first.fail(1);
@@ -200,7 +200,7 @@ class SharedChecksumsTest {
 
   @Test
   void oneNodeMendsByTheValuesThatAnotherHasMade() throws IOException {
-    assertNoneIsCalledWrong(one); // it has the old page in its cache
+    assertNoneIsCalledWrong(one); // This node has the old page in its cache.
     writeAndSweep(two, 0, 1);
     fill(two);
     disks.getFirst().corrupt(DATA, content(0));

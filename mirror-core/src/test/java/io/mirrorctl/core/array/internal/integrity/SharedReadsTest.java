@@ -54,7 +54,7 @@ class SharedReadsTest {
   private final MirrorArray one = first.array();
   private final MirrorArray two = second.array();
 
-  /** The disk from which all nodes read, and the other one. */
+  /** The disk from which all nodes read, and the other disk. */
   private final int usual =
       ReadSelection.CLUSTERED
           .choose(ArrayInternals.of(one).members().current(), 0, true, _ -> true)
@@ -79,8 +79,8 @@ class SharedReadsTest {
   }
 
   /**
-   * The second node writes block 0 and one disk loses that, so the stored value matches the wrong
-   * copy.
+   * The second node writes block 0 and one disk loses the write, so the stored checksum matches the
+   * incorrect copy.
    */
   private void loseAWrite() throws IOException {
     write(two, 0, 1);

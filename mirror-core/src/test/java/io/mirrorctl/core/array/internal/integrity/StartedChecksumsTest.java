@@ -34,7 +34,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** As {@code StartedRequestsTest}, on an array with checksums (I13, I14). */
+/** Like {@code StartedRequestsTest}, but on an array with checksums (I13, I14). */
 @ExtendWith(Silent.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StartedChecksumsTest {
@@ -48,7 +48,7 @@ class StartedChecksumsTest {
 
   StartedChecksumsTest() throws IOException {}
 
-  /** The first write after a rest needs a thread. */
+  /** Performs the first write after an idle period, which needs a thread. */
   private void awaken() throws IOException {
     ChecksumBench.write(array, ChecksumBench.BLOCKS - 1, 1);
   }
@@ -80,12 +80,12 @@ class StartedChecksumsTest {
     assertThat(end()).isEqualTo(Transfer.Outcome.DONE);
   }
 
-  /** The pages are in the cache afterwards. */
+  /** Loads the checksum pages into the cache. */
   private void warmUp() throws IOException {
     var _ = ChecksumBench.read(array, 0);
   }
 
-  /** The disk from which the first block is read. */
+  /** Returns the disk from which the first block is read. */
   private SimDisk reader() throws Exception {
     warmUp();
     disks.forEach(SimDisk::clearLog);
@@ -143,7 +143,7 @@ class StartedChecksumsTest {
     assertThat(array.checksums().status().orElseThrow().unresolvedBlocks()).isEqualTo(1);
   }
 
-  /** The first one waits for its bit, the second one does not. */
+  /** The first write waits for its bitmap bit, and the second does not. */
   @ParameterizedTest
   @ValueSource(ints = {1, 2})
   void aWriteLeavesTheValueOfItsData(int writes) throws Exception {

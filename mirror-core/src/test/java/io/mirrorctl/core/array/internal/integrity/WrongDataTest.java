@@ -53,7 +53,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What reads, checks and copies do where a disk does not match its checksums (I14). */
+/** Tests how reads, checks and copies behave when a disk does not match its checksums (I14). */
 @ExtendWith(Silent.class)
 class WrongDataTest {
   private static final SectorRange FIFTH = SectorRange.coveringBytes(5 * BLOCK, BLOCK);
@@ -90,7 +90,10 @@ class WrongDataTest {
     }
   }
 
-  /** Its old page and its old data agree with each other; only the other disk's page shows it. */
+  /**
+   * The disk's old page and its old data are consistent with each other; only the other disk's page
+   * reveals the loss.
+   */
   @ParameterizedTest
   @ValueSource(ints = {0, 1})
   void aDiskThatDroppedDataAndPageIsNotBelieved(int liar) throws IOException {
@@ -104,7 +107,7 @@ class WrongDataTest {
     disks.get(liar).corrupt(page, oldPage);
     disks.get(liar).corrupt(dataStart(disks.get(liar)) + 5 * BLOCK, fifth());
     try (LocalMirror mirror = assemble(disks)) {
-      write(mirror, 6 * BLOCK, 8, BLOCK); // the page is put together anew
+      write(mirror, 6 * BLOCK, 8, BLOCK); // This rebuilds the page.
     }
     disks = reopen(disks);
 
@@ -279,7 +282,10 @@ class WrongDataTest {
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(scrub(mirror, new Correction.Off()).mismatches()).isEmpty();
 
-      for (int block : new int[] {5, 6, 20, 30, 120}) { // the check has given the parts a value
+      for (int block :
+          new int[] {
+            5, 6, 20, 30, 120
+          }) { // The check has computed checksums for the partly written blocks.
         rot(disks.get(1), block, 1);
       }
       assertThat(scrub(mirror, new Correction.Off()).provenSectors()).isEqualTo(5);
@@ -297,7 +303,9 @@ class WrongDataTest {
     }
   }
 
-  /** The atomic write reads its block, of which another sector is on one disk only just then. */
+  /**
+   * The atomic write reads its block while another sector of that block has reached only one disk.
+   */
   @Test
   void aWriteUnderWayBesideAnAtomicOneIsNoWrongData() throws Exception {
     List<SimDisk> disks = covered(2);

@@ -24,7 +24,10 @@ import java.util.concurrent.Executor;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** The two lists that decide who may write where, under every schedule of a few threads. */
+/**
+ * Tests the two structures that control which thread may write which range, under every
+ * interleaving of a few threads.
+ */
 class AccessInterleavingsTest {
   private static final SectorRange ALL = new SectorRange(0, 16);
   private static final SectorRange LEFT = new SectorRange(0, 8);
@@ -32,7 +35,7 @@ class AccessInterleavingsTest {
   private static final SectorRange QUARTER = new SectorRange(0, 4);
   private static final SectorRange NEXT_QUARTER = new SectorRange(4, 8);
 
-  /** Two writers, and another node that copies where they write. */
+  /** Two writers, and another node that copies the range that they write. */
   static final class WritersAndACopy implements Program {
     private final SuspendList list = new SuspendList(true, Ticker.systemTicker());
     private boolean copying;
@@ -90,7 +93,10 @@ class AccessInterleavingsTest {
         .hasStackTraceContaining("in the window");
   }
 
-  /** A range that is had, two who want it, and one beside them who ends the first hold. */
+  /**
+   * Four threads at a range lock: one holds a range, two wait for it, and one uses a neighboring
+   * range and releases the first hold.
+   */
   static final class FourOfARangeLock implements Program {
     private final RangeLock lock = new RangeLock();
     private final List<String> served = new ArrayList<>();
@@ -149,7 +155,10 @@ class AccessInterleavingsTest {
         .hasStackTraceContaining("at once in one range");
   }
 
-  /** A write, while another node gives a member up and dies before any superblock says so. */
+  /**
+   * A write that runs while another node fails a member and dies before any superblock records the
+   * failure.
+   */
   static final class WriteBesideAnInterruptedChange implements Program {
     private final Set<Member> written = new HashSet<>();
 
@@ -163,7 +172,7 @@ class AccessInterleavingsTest {
               gate,
               ClusterPort.singleNode(),
               false,
-              env(_ -> {})); // it has to wait for the other node's change
+              env(_ -> {})); // The write must wait for the other node's change.
       members.commits().writeBy(new MemberChangesTest.Superblocks());
       var suspended = new SuspendList(true, Ticker.systemTicker());
       var writes =
@@ -196,11 +205,13 @@ class AccessInterleavingsTest {
 
   @Test
   void aWriteIsOnEveryMemberThatStaysWhenItIsAcknowledged() {
-    var late = // also between its last request and the acknowledgement others may go on
+    var
+        late = // Other threads may also run between the write's last request and its
+               // acknowledgement.
         Patch.of(
-            MemberWrite.class,
-            "    gate.exit();\n  }\n",
-            "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
+                MemberWrite.class,
+                "    gate.exit();\n  }\n",
+                "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
     assertThat(Schedules.of(WriteBesideAnInterruptedChange.class, late).explore(2))
         .isGreaterThan(80);
   }

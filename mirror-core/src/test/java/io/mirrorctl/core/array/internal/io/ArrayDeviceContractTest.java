@@ -14,7 +14,7 @@ import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.Nested;
 
-/** An array is a block device like any other. */
+/** Tests that an array fulfills the contract of a block device. */
 class ArrayDeviceContractTest {
 
   private static WholeArray array(int sector, Set<DeviceFeature> features) throws IOException {
@@ -51,7 +51,7 @@ class ArrayDeviceContractTest {
     }
   }
 
-  /** Closes the array with its device. */
+  /** A device that closes the array when it is closed. */
   private static final class WholeArray extends ForwardingDevice {
     private final LocalMirror mirror;
 

@@ -16,7 +16,7 @@ class BadBlocksTest {
     return SectorRange.ofLength(10_000 + number * 16L, 8);
   }
 
-  /** Else what was lost would pass for data after a restart. */
+  /** Otherwise lost sectors would be treated as valid data after a restart. */
   @Test
   void whatHasNoRoomAfterAWriteStaysInTheLogOnDisk() throws IOException {
     SimDisk disk = ArrayRig.newDisks(1).getFirst();

@@ -38,7 +38,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** A client gives a connection up while what it sent there waits for its turn. */
+/**
+ * Tests a client that abandons a connection while its requests on that connection are still queued.
+ */
 class ClientLeaseTest {
   private static final int BLOCK = 4096;
 
@@ -64,7 +66,7 @@ class ClientLeaseTest {
     threads.shutdownNow();
   }
 
-  /** A change of the second block, and maybe of others. */
+  /** A modification of the second block, and possibly of other blocks. */
   interface Change {
     void make(BlockDevice device) throws IOException;
   }
@@ -149,7 +151,7 @@ class ClientLeaseTest {
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isNotEqualTo(bytes(1, BLOCK));
   }
 
-  /** It is asked with the range held, so that nobody gets in between. */
+  /** The lease is checked while the range is locked, so that no other request can intervene. */
   @Test
   void aStartedWriteIsAskedTooWhenItHasItsRange() throws Exception {
     Batch batch = Batch.withoutFiles();

@@ -30,9 +30,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Flushes that fail on a member that has to stay: whoever met it, a client's flush says so. */
+/**
+ * Tests flushes that fail on a member that cannot be failed. Regardless of which operation
+ * encountered the failure, a client's flush reports it.
+ */
 class FailedFlushTest {
-  /** The next flush fails; durable writes do not. */
+  /** Makes the next flush fail, without affecting durable writes. */
   private static void failNextFlush(SimDisk disk) {
     failNextFlush(disk, IoFailure.MEDIUM);
   }
@@ -53,7 +56,7 @@ class FailedFlushTest {
     mirror.flush();
   }
 
-  /** Clients repeat what fails for some of these reasons, and a repeated flush is good. */
+  /** Clients retry after some of these errors, and the retried flush would succeed. */
   @ParameterizedTest
   @EnumSource(names = {"GONE", "TIMEOUT", "BUSY", "NO_SPACE"})
   void aFlushThatFailsOnAllDisksTellsALoss(IoFailure failure) throws Exception {
@@ -69,7 +72,7 @@ class FailedFlushTest {
     }
   }
 
-  /** As when the node halts: another node may do it. */
+  /** This happens when the node halts, in which case another node may perform the flush. */
   @Test
   void aFlushThatIsRefusedOnAllDisksTellsNoLossButTheNextOneDoes() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -106,7 +109,7 @@ class FailedFlushTest {
     assertThat(superblock(reopen(disks).get(0)).isClean()).isFalse();
   }
 
-  /** Two pages of the bitmap are written at once, and flushed. */
+  /** Two bitmap pages are written together and then flushed. */
   @Test
   void aFlushThatFailsBehindBitsIsToldByTheClientsNextFlush() throws Exception {
     int chunk = 4096;

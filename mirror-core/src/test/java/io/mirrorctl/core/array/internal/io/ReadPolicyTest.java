@@ -37,7 +37,10 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What a read returned is not taken back by a crash (I10), whichever member it was read from. */
+/**
+ * Tests that a crash never reverts data that a read has returned (I10), regardless of the member
+ * that served the read.
+ */
 class ReadPolicyTest {
   private static final ArrayOptions CLUSTERED =
       ArrayOptions.DEFAULT.withReadPolicy(ReadPolicy.CLUSTERED);
@@ -46,7 +49,7 @@ class ReadPolicyTest {
   private final List<SimDisk> disks = twoDisks();
   private final List<Gate> gates = new ArrayList<>();
 
-  /** With so many units that each disk is surely the one to read some of them from. */
+  /** Returns two disks with enough read units that each disk is certain to serve some of them. */
   private static List<SimDisk> twoDisks() {
     return List.of(new SimDisk("disk0", 32 << 20), new SimDisk("disk1", 32 << 20));
   }
@@ -61,12 +64,12 @@ class ReadPolicyTest {
     gates.forEach(Gate::close);
   }
 
-  /** Looks often, as a read that takes long is asked of the other disk. */
+  /** Polls frequently, because a slow read is redirected to the other disk. */
   private static void awaitThat(Callable<Boolean> condition) {
     await().pollInterval(Duration.ofMillis(1)).until(condition);
   }
 
-  /** Holds requests of a kind on one disk. */
+  /** Blocks requests of one kind on one disk. */
   private final class Gate implements AutoCloseable {
     private final CountDownLatch closed = new CountDownLatch(1);
     private final AtomicInteger held = new AtomicInteger();
@@ -100,7 +103,7 @@ class ReadPolicyTest {
         operation.kind() == kind && operation.touches(SectorRange.coveringBytes(onDisk, 512));
   }
 
-  /** A place that is read from the second disk while it is settled. */
+  /** Returns an offset that is read from the second disk while it is not being written. */
   private long placeOfSecond(LocalMirror mirror) throws IOException {
     for (long at = 0; at < mirror.sizeBytes(); at += ReadSelection.UNIT_BYTES) {
       if (readerOf(mirror, disks, at).equals(disks.get(1))) {

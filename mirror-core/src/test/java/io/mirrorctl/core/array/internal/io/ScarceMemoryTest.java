@@ -15,7 +15,7 @@ import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** A process that has hardly more memory for buffers than its client's request takes. */
+/** Tests a process that has barely more buffer memory than its client's request needs. */
 class ScarceMemoryTest {
   private static final int REQUEST = 4 << 20;
 
@@ -40,7 +40,7 @@ class ScarceMemoryTest {
     assertThat(process.waitFor()).isZero();
   }
 
-  /** The other process. */
+  /** The entry point of the child process. */
   public static void main(String[] arguments) throws IOException {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);

@@ -37,7 +37,10 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Whatever goes wrong, who has started a request hears of its end, and the array can stop. */
+/**
+ * Tests that the caller of an asynchronous request is notified of its completion and that the array
+ * can stop, whatever fails.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StartedEndsTest {
   private static final int BLOCK = 4096;
@@ -60,7 +63,7 @@ class StartedEndsTest {
   private LocalMirror assemble() throws IOException {
     LocalMirror mirror =
         ArrayRig.assemble(disks.stream().map(disk -> new StartingDisk(disk, threads)).toList());
-    write(mirror, 0, 1, BLOCK); // its chunk has a bit from now on
+    write(mirror, 0, 1, BLOCK); // This sets the chunk's bitmap bit.
     return mirror;
   }
 
@@ -113,7 +116,7 @@ class StartedEndsTest {
     assertThat(outcomes).isEmpty();
   }
 
-  /** The disk that is read is late, and the driver of the other has a fault. */
+  /** The first disk is slow to respond to the read, and the driver of the other disk has a bug. */
   @Test
   void ofAReadThatMeetsABug() throws Exception {
     SimDisk late;

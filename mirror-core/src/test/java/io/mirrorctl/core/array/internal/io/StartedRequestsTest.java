@@ -50,7 +50,10 @@ import org.junit.jupiter.api.Timeout;
 class StartedRequestsTest {
   private static final int BLOCK = 4096;
 
-  /** In a chunk that nobody has written, as is what lies so far behind. */
+  /**
+   * An offset in a chunk that has never been written. The same holds at the same distance beyond
+   * it.
+   */
   private static final long FRESH = 10 * ArrayRig.CHUNK;
 
   private final ExecutorService threads = Executors.newCachedThreadPool();
@@ -63,7 +66,7 @@ class StartedRequestsTest {
   void assemble() throws IOException {
     createArray(BitmapKind.INTERNAL, disks);
     mirror = assemble(ArrayOptions.DEFAULT);
-    write(mirror, 0, 1, 4 * BLOCK); // its chunk has a bit from now on
+    write(mirror, 0, 1, 4 * BLOCK); // This sets the chunk's bitmap bit.
   }
 
   private LocalMirror assemble(ArrayOptions options) throws IOException {
@@ -97,7 +100,7 @@ class StartedRequestsTest {
     }
   }
 
-  /** A write lets the stop go on before its client hears of it. */
+  /** Waits for all completions, because a write unblocks the stop before its client is notified. */
   private void assertAllDone() throws InterruptedException {
     assertDone(1);
     assertThat(outcomes).allMatch(Transfer.Outcome.DONE::equals);
@@ -174,7 +177,7 @@ class StartedRequestsTest {
     assertDone(1);
   }
 
-  /** Where the bits of the array are on a disk. */
+  /** Returns the sectors of a disk that hold the array's bitmap bits. */
   private static SectorRange bits(SimDisk disk) throws IOException {
     Superblock own = ArrayRig.superblock(disk);
     return SectorRange.ofLength(own.superOffset() + own.bitmapOffset(), 8);
@@ -186,7 +189,7 @@ class StartedRequestsTest {
         disk, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() == bits.startBytes());
   }
 
-  /** Not even to the member that has its bit already. */
+  /** The write does not even go to a member whose bit is already durable. */
   @Test
   void theFirstWriteOfAChunkGoesToNoMemberBeforeItsBit() throws Exception {
     try (var stuck = withStuckBits(disks.get(1))) {
@@ -258,7 +261,7 @@ class StartedRequestsTest {
     assertAllDone();
   }
 
-  /** It may have sent the write again by another connection. */
+  /** The client may have resent the write on another connection. */
   @Test
   void aFirstWriteWhoseClientHasLeftMeanwhileDoesNotBegin() throws Exception {
     var left = new AtomicBoolean();
@@ -285,7 +288,7 @@ class StartedRequestsTest {
     write(mirror, FRESH, 6, BLOCK);
   }
 
-  /** The client hears of it when the loss of the other member is on disk. */
+  /** The write is acknowledged once the failure of the other member is recorded on disk. */
   @Test
   void aWriteThatAMemberFailsIsAcknowledgedWithoutIt() throws Exception {
     disks.get(1).inject(SimFault.writes(onDisk(disks.get(1), 0, BLOCK), IoFailure.MEDIUM));
@@ -298,7 +301,7 @@ class StartedRequestsTest {
     assertThat(read(mirror, 0, BLOCK)).isEqualTo(bytes(7, BLOCK));
   }
 
-  /** Its range is free again, and is made equal by the bits. */
+  /** The write's range is released, and its bitmap bits cause it to be resynced. */
   @Test
   void aWriteThatNoMemberCanDoFailsAndIsCopiedOver() throws Exception {
     for (SimDisk disk : disks) {
@@ -323,7 +326,10 @@ class StartedRequestsTest {
     assertThat(into.array()).isEqualTo(bytes(1, BLOCK));
   }
 
-  /** The old write reaches the disk when it wakes; by then nobody reads there. */
+  /**
+   * The old write reaches the disk when the disk recovers, but by then the disk no longer serves
+   * reads.
+   */
   @Test
   void aDiskThatHangsIsLetGoOf() throws Exception {
     mirror.close();
@@ -342,7 +348,7 @@ class StartedRequestsTest {
     }
   }
 
-  /** Else the array could stop, or change its members, while a write is under way. */
+  /** Otherwise the array could stop, or change its members, while a write is in flight. */
   @Test
   void aStopWaitsForWhatWasStarted() throws Exception {
     assertThat(startWrite(0, 7)).isTrue();

@@ -51,7 +51,7 @@ class SuspendListTest {
             while (!stop.get()) {
               if (list.tryEnter(range)) {
                 inside.incrementAndGet();
-                LockSupport.parkNanos(1_000); // long enough to be seen
+                LockSupport.parkNanos(1_000); // Long enough for other threads to observe.
                 inside.decrementAndGet();
                 list.exit(range);
               }

@@ -43,7 +43,9 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Reads while the in-sync members differ: nobody sees what is taken back afterwards. */
+/**
+ * Tests reads while the in-sync members differ. No client may see data that is later rolled back.
+ */
 @Timeout(GiveUp.SECONDS)
 class UnequalReadsTest {
   private static final SectorRange BITMAP = SectorRange.ofLength(16, 8);
@@ -54,7 +56,9 @@ class UnequalReadsTest {
     clients.shutdownNow();
   }
 
-  /** A write of 4 KiB that fails, of which the second disk has taken its first sector at least. */
+  /**
+   * Performs a 4 KiB write that fails after the second disk has stored at least its first sector.
+   */
   private static void failWrite(LocalMirror mirror, List<SimDisk> disks, long offset)
       throws IOException {
     SimDisk first = disks.get(0);
@@ -65,7 +69,7 @@ class UnequalReadsTest {
     assertThat(second.peek(onDisk(second, offset, 512).startBytes(), 512)).isEqualTo(bytes(2, 512));
   }
 
-  // ---- a loss that is not yet recorded
+  // ---- a member failure that is not yet recorded
 
   @Test
   void whatOnlyTheRemainingMemberHoldsIsReadWhenTheLossOfTheOtherIsOnDisk() throws Exception {
@@ -100,7 +104,7 @@ class UnequalReadsTest {
             .isInstanceOf(TimeoutException.class);
         assertThat(write.isDone()).isFalse();
       } finally {
-        go.countDown(); // else the array cannot be stopped
+        go.countDown(); // Otherwise the array cannot be stopped.
       }
       assertThat(read.get()).isEqualTo(bytes(2, 4096));
       write.get();
@@ -117,7 +121,7 @@ class UnequalReadsTest {
     }
   }
 
-  // ---- a write that fails everywhere
+  // ---- a write that fails on all members
 
   @Test
   void whoHearsOfAFailedWriteFindsItsChunkNeeded() throws Exception {
@@ -142,7 +146,7 @@ class UnequalReadsTest {
     void run(BlockDevice device, long offset, ByteBuffer into) throws Exception;
   }
 
-  /** Does something else in place of the first read of a range. */
+  /** A device that runs a given action instead of the first read of a range. */
   private static final class Interposed extends ForwardingDevice {
     private final SimDisk disk;
     private final long at;
@@ -180,8 +184,8 @@ class UnequalReadsTest {
   }
 
   /**
-   * Reads until the second disk was asked; a settled block is read from both in turns. The read may
-   * have its answer from the first one, if that takes long.
+   * Reads until the second disk receives a request; reads of a consistent block alternate between
+   * the disks. If the second disk is slow, the first disk may serve the read.
    */
   private static void readFrom(Interposed second, LocalMirror mirror) throws IOException {
     for (int i = 0; i < 1000 && !second.fired.get(); i++) {
@@ -245,7 +249,10 @@ class UnequalReadsTest {
 
   // ---- bad-block logs
 
-  /** Both hold 1 everywhere in the first 64 KiB, but the disk has logged its first 4 KiB as bad. */
+  /**
+   * Fills the first 64 KiB of both disks with 1, but records the first 4 KiB of {@code sick} in its
+   * bad-block log.
+   */
   private static void spoil(List<SimDisk> disks, SimDisk sick) throws IOException {
     for (SimDisk disk : disks) {
       disk.corrupt(onDisk(disk, 0, 512).startBytes(), bytes(1, 65536));
@@ -277,7 +284,8 @@ class UnequalReadsTest {
     try (LocalMirror mirror = assemble(disks)) {
       mirror.sync().pause();
       failWrite(mirror, disks, 1 << 20);
-      write(mirror, 0, 1, 4096); // readable now, which the log on disk does not say yet
+      // The sectors are now readable, but the log on disk does not record that yet.
+      write(mirror, 0, 1, 4096);
       failWrite(mirror, List.of(disks.get(1), disks.get(0)), 0);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(1, 4096));
       mirror.sync().resume();

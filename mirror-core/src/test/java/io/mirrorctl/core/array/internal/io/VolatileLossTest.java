@@ -32,7 +32,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** A member's server is restarted and has lost what was not flushed. */
+/** Tests a member whose server restarts and loses unflushed writes. */
 class VolatileLossTest {
 
   private static List<RestartingDisk> array(BitmapKind kind, int members) throws Exception {
@@ -41,7 +41,10 @@ class VolatileLossTest {
     return disks.stream().map(RestartingDisk::new).toList();
   }
 
-  /** An array that sends its two disks nothing by itself, and so meets no loss at its own time. */
+  /**
+   * Creates two disks for an array without a bitmap. Such an array issues no background I/O, so it
+   * does not detect a loss at an unpredictable time.
+   */
   private static List<RestartingDisk> withoutBitmap() throws Exception {
     return array(BitmapKind.NONE, 2);
   }
@@ -212,7 +215,7 @@ class VolatileLossTest {
     }
   }
 
-  /** Who uses the array when it is back tells it then. */
+  /** The next user of the array reports the loss after the array restarts. */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void anArrayThatIsStoppedKnowsOfALossThatNoFlushHasTold(boolean told) throws Exception {
@@ -237,7 +240,7 @@ class VolatileLossTest {
       mirror.array().members().fail("disk1");
       mirror.sync().pause();
       mirror.array().members().reAdd("disk1");
-      // disk1 only receives; disk0, the last in-sync member, loses what disk1 keeps
+      // disk1 only receives writes. disk0, the last in-sync member, loses data that disk1 keeps.
       write(mirror, 0, 1, 4096);
       disks.get(0).restart();
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(0, 4096));
@@ -249,7 +252,8 @@ class VolatileLossTest {
   }
 
   /**
-   * The old member loses writes while its replacement is being filled, and is told to be filled.
+   * Makes the old member lose writes while its replacement is being rebuilt, so that the old member
+   * is marked for a rebuild too.
    */
   private static void loseWhileReplaced(
       LocalMirror mirror, List<RestartingDisk> disks, RestartingDisk fresh) throws Exception {

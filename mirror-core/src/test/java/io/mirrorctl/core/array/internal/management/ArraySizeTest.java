@@ -37,7 +37,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** An array that gets more members, or another size. */
+/** Tests changing the number of members and the size of an array. */
 class ArraySizeTest {
   private static final int MIB = 1 << 20;
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true).withRun(true);
@@ -52,7 +52,7 @@ class ArraySizeTest {
     return new SimDisk(name, ArrayRig.DISK_BYTES);
   }
 
-  /** As mdadm's test 02r1add. */
+  /** Corresponds to mdadm's test 02r1add. */
   @Test
   void aNewRoleIsTakenByASpareAndByTheNextDisk() throws Exception {
     List<SimDisk> disks = disks(3);
@@ -78,14 +78,14 @@ class ArraySizeTest {
     }
   }
 
-  /** As mdadm's test 02r1grow. */
+  /** Corresponds to mdadm's test 02r1grow. */
   @ParameterizedTest
   @EnumSource
   void theArrayGrowsAndShrinksUnderWritesAndIsMadeEqual(BitmapKind kind) throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(kind, disks);
     long full = superblock(disks.get(0)).size();
-    for (SimDisk disk : disks) { // where nothing was ever equal
+    for (SimDisk disk : disks) { // This region has never been synchronized.
       disk.corrupt(dataStart(disk) + 5 * MIB, bytes(disk.name().hashCode(), MIB));
     }
     List<SimDisk> after = disks;

@@ -54,7 +54,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Adding, replacing and filling members. */
+/** Tests adding, replacing and rebuilding members. */
 class DiskManagementTest {
   private static final int MIB = 1 << 20;
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true).withRun(true);
@@ -87,7 +87,10 @@ class DiskManagementTest {
     }
   }
 
-  /** Its disk goes on telling that it is one, and is found with the others by the array's UUID. */
+  /**
+   * The removed disk's superblock still marks it as a spare, and a scan for the array's UUID finds
+   * it with the other disks.
+   */
   @Test
   void aRemovedSpareStaysAwayUntilItIsAddedAgain() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -108,7 +111,7 @@ class DiskManagementTest {
     }
   }
 
-  /** Each time as it is when the node dies there. */
+  /** Each case uses the disk contents that a node crash at that point would leave. */
   @Test
   void anArrayStartsByItselfWhereverTheReturnOfADiskIsCutOff() throws Exception {
     List<SimDisk> disks = smallDisks(2);
@@ -139,7 +142,7 @@ class DiskManagementTest {
         .toList();
   }
 
-  // ---- recovery
+  // ---- rebuild
 
   @Tag("slow")
   @ParameterizedTest
@@ -188,14 +191,14 @@ class DiskManagementTest {
     }
   }
 
-  /** R5. */
+  /** Covers R5. */
   @Test
   void noSuperblockSaysThatAllIsCopiedBeforeItIsFlushedAndTheMemberInSync() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = disk("fresh");
     long size = superblock(disks.get(0)).size();
     Env system = Env.system();
-    AtomicLong hours = new AtomicLong(); // a checkpoint is due after every batch
+    AtomicLong hours = new AtomicLong(); // A checkpoint is due after every batch.
     Env env =
         new Env(
             new Ticker() {
@@ -253,7 +256,7 @@ class DiskManagementTest {
     }
   }
 
-  /** As mdadm's test 01replace. */
+  /** Corresponds to mdadm's test 01replace. */
   @Test
   void aReplacementGoesOnWhenTheOldMemberFails() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -315,7 +318,7 @@ class DiskManagementTest {
   void aMemberThatIsGivenToAClusteredArrayGetsAllItsSlotsAndNoBadBlockLog() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.CLUSTERED, disks);
-    for (SimDisk disk : disks) { // as mdadm --add leaves it, over slot 1
+    for (SimDisk disk : disks) { // As after mdadm --add, the bad-block log overlaps slot 1.
       rewrite(disk, s -> s.bblogSize(8).bblogOffset(16));
     }
     SimDisk fresh = disk("fresh");

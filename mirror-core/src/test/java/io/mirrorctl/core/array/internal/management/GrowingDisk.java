@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.management;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.simulation.SimDisk;
 
-/** A disk that shows less than there is until it grows by 2 MiB. */
+/** A disk that hides the last 2 MiB of its capacity until {@link #grow} is called. */
 final class GrowingDisk extends ForwardingDevice {
   private static final long MORE = 2L << 20;
 
@@ -12,7 +12,9 @@ final class GrowingDisk extends ForwardingDevice {
   private volatile long sizeBytes;
 
   /**
-   * @param small what was written so far
+   * Creates a disk that can grow.
+   *
+   * @param small the disk that provides the initial contents
    */
   GrowingDisk(SimDisk small) {
     this(new SimDisk(small.name(), small.sizeBytes() + MORE), small.sizeBytes());

@@ -34,7 +34,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A disk with sectors of 4096 bytes comes into an array whose disks have 512. */
+/** Tests adding a disk with 4096-byte sectors to an array whose disks have 512-byte sectors. */
 class LargeSectorsTest {
   private static final int SECTOR = 512;
 
@@ -98,7 +98,9 @@ class LargeSectorsTest {
     }
   }
 
-  /** Each client has sectors of its own, eight of them in one sector of the new disk. */
+  /**
+   * Each client writes its own sectors, and eight such sectors share one sector of the new disk.
+   */
   @Test
   void noNeighbourLosesAWriteWhileItComesIn() throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), BitmapKind.INTERNAL);

@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A failed disk is to come back, and something else lies in its place. */
+/** Tests re-adding a failed disk whose contents have been replaced by something else. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ReturningDisksTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
@@ -38,7 +38,7 @@ class ReturningDisksTest {
     return disk.peek(0, (int) disk.sizeBytes());
   }
 
-  /** From now on the disk has what another one has. */
+  /** Replaces the contents of the disk with those of another disk. */
   private static void exchange(SimDisk disk, byte[] contents) {
     disk.corrupt(0, contents);
   }
@@ -49,7 +49,7 @@ class ReturningDisksTest {
         .isInstanceOfSatisfying(
             ArrayException.class,
             e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
-        .hasMessageContaining(disk.name() + " is not the disk that it was")
+        .hasMessageContaining(disk.name() + " is not the expected disk")
         .hasMessageContaining(what);
     assertThat(contents(disk)).isEqualTo(before);
   }
@@ -127,7 +127,7 @@ class ReturningDisksTest {
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       byte[] older = contents(disks.get(1));
       write(mirror, 0, 1, 4096);
-      mirror.array().clearIdleBits(); // so that no bit tells of it
+      mirror.array().clearIdleBits(); // This ensures that no bit records the write.
       mirror.array().members().fail("disk1");
       exchange(disks.get(1), older);
       mirror.array().members().reAdd("disk1");

@@ -38,7 +38,10 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Disks on their way into an array that several nodes use, and what becomes of announcements. */
+/**
+ * Tests adding disks to an array that several nodes use, including the handling of disk
+ * announcements.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedIncomingDisksTest {
   private static final int SUPERBLOCK = 4096;
@@ -83,7 +86,7 @@ class SharedIncomingDisksTest {
               unseen -> {
                 assertThat(unseen.slot()).isEqualTo(two.slot());
                 assertThat(superblock(fresh)).isInstanceOf(SuperblockRead.Valid.class);
-                one.array().members().fail("disk1"); // does not wait for the add
+                one.array().members().fail("disk1"); // This does not wait for the add.
                 two.blind = asked.incrementAndGet() < 3;
               });
       assertThat(asked).hasValue(3);
@@ -92,7 +95,7 @@ class SharedIncomingDisksTest {
     }
   }
 
-  /** Its superblock alone makes no member of a disk, not even where it was left by a death. */
+  /** A superblock alone does not make a disk a member, even if a node that died left it behind. */
   @ParameterizedTest
   @ValueSource(
       strings = {
@@ -123,7 +126,8 @@ class SharedIncomingDisksTest {
       assertThat(one.isDead()).isTrue();
       cluster.steps((_, _) -> {});
       cluster.bury(one);
-      two.control().withdraw(); // as is told when a sender dies with a proposal
+      // Nodes receive this call when a sender dies with a pending proposal.
+      two.control().withdraw();
       three.control().withdraw();
       List<String> members = members(two);
       assertThat(members(three)).isEqualTo(members);
@@ -132,7 +136,7 @@ class SharedIncomingDisksTest {
         three.add(fresh);
       } else if (two.state(fresh.name()) instanceof MemberState.Faulty) {
         two.array().members().remove(fresh.name());
-        ArrayRig.superblock(fresh); // still announced
+        ArrayRig.superblock(fresh); // The disk is still announced.
         three.add(fresh);
       }
       awaitInSync(two);
@@ -193,7 +197,7 @@ class SharedIncomingDisksTest {
     return begun;
   }
 
-  /** The announcement of a node that died is nobody's data. */
+  /** The announcement that a dead node left on a disk does not count as existing data. */
   @Test
   void aDiskThatADeadNodeHadAnnouncedMayBeAdded() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -232,7 +236,8 @@ class SharedIncomingDisksTest {
                       one.way(fresh),
                       false,
                       unseen -> {
-                        var own = ArrayRig.superblock(fresh); // two hears no Abort
+                        // Node two does not receive the Abort.
+                        var own = ArrayRig.superblock(fresh);
                         two.control().attach(own.devNumber(), own.deviceUuid(), two.way(fresh));
                         throw unseen;
                       }))
@@ -281,7 +286,10 @@ class SharedIncomingDisksTest {
     }
   }
 
-  /** It has a role by what the other members say, and does not know of it. */
+  /**
+   * The other members' superblocks assign the disk a role, but its own superblock does not record
+   * it.
+   */
   @Test
   void aDiskWhoseAdderDiedBeforeItWasToldHasNotComeInAnywhere() throws Exception {
     List<SimDisk> disks = clustered(2);

@@ -25,7 +25,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Requests that are being started when nobody waits for their disk any more. */
+/** Tests requests that are being started when their disk is abandoned. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class GivenUpDiskTest {
   private static final int BLOCK = 4096;
@@ -34,7 +34,7 @@ class GivenUpDiskTest {
   private final Batch batch = Batch.withoutFiles();
   private final List<Optional<Throwable>> outcomes = new CopyOnWriteArrayList<>();
 
-  /** What a disk does when it is asked to start a transfer. */
+  /** The behavior of a disk when a transfer is started on it. */
   private interface Start {
     boolean run(Batch batch, Transfer transfer);
   }
@@ -58,7 +58,7 @@ class GivenUpDiskTest {
         .submit(batch, false, failure -> outcomes.add(Optional.ofNullable(failure)));
   }
 
-  /** Submits the batch, and waits until nothing is out any more. */
+  /** Submits the batch and waits until no request is in flight. */
   private void finish(MemberDevice device) {
     batch.submit();
     while (device.stillOut().isPresent() || outcomes.isEmpty()) {
@@ -66,7 +66,10 @@ class GivenUpDiskTest {
     }
   }
 
-  /** Told twice, a write would count as done while the other disk still has to do it. */
+  /**
+   * If its completion were reported twice, a write would count as complete while it is still
+   * pending on the other disk.
+   */
   @Test
   void aRequestThatIsGivenUpWhileItIsSubmittedEndsOnce() {
     var own = new AtomicReference<MemberDevice>();
@@ -109,7 +112,7 @@ class GivenUpDiskTest {
     }
   }
 
-  /** Else the disk would count as silent, and be failed. */
+  /** Otherwise the disk would be considered unresponsive and would be failed. */
   @Test
   void whatCannotBeStartedIsDoneByAThread() {
     MemberDevice device =
@@ -123,7 +126,7 @@ class GivenUpDiskTest {
     assertThat(device.isBusy()).isFalse();
   }
 
-  /** It would reach the disk at any later time. */
+  /** Otherwise the request could reach the disk at any later time. */
   @Test
   void whatIsNotYetSubmittedIsNotSent() throws Exception {
     MemberDevice device =

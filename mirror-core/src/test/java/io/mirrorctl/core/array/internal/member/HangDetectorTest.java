@@ -19,7 +19,7 @@ class HangDetectorTest {
   @Test
   void aDiskIsSilentWhenSomebodyHasWaitedForAsLongAsTheLimit() {
     send(true);
-    detector.pass(1000); // most of it had passed before
+    detector.pass(1000); // Most of this time passed before the request.
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
     detector.pass(29);
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
@@ -36,7 +36,7 @@ class HangDetectorTest {
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
   }
 
-  /** As one on a frozen file system. */
+  /** A disk on a frozen file system behaves this way. */
   @Test
   void aDiskThatOnlyReadsIsSilentForWrites() {
     send(true);
@@ -85,7 +85,7 @@ class HangDetectorTest {
     assertThat(detector.out()).isZero();
   }
 
-  /** Others read all the while, so time passes. */
+  /** Other threads read continuously, so time advances. */
   @Test
   void theFirstWriteAfterALongTimeIsAtNoMomentTakenForALateOne() throws Exception {
     var turn = new AtomicInteger();

@@ -45,13 +45,16 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Members that neither answer nor fail. */
+/** Tests members that neither respond nor return errors. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class HungDiskTest {
   private static final ArrayOptions PATIENT =
       ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
 
-  /** Long enough for a disk that answers, also where others want the processors. */
+  /**
+   * Options with a timeout that is long enough for a responsive disk, even when the processors are
+   * busy.
+   */
   private static final ArrayOptions HASTY =
       ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofSeconds(1));
 
@@ -89,7 +92,7 @@ class HungDiskTest {
     }
   }
 
-  /** The array would wait for the other one for ever. */
+  /** Otherwise the array would wait forever for the hung disk. */
   @Test
   void theDiskThatAnswersIsNotFailedBesideOneThatDoesNot() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -116,7 +119,7 @@ class HungDiskTest {
     }
   }
 
-  /** Nobody has asked the other one for anything yet. */
+  /** No request has been sent to the hung disk yet. */
   @ParameterizedTest
   @EnumSource(names = {"NONE", "INTERNAL"})
   void norBesideOneThatHangsUnnoticed(BitmapKind kind) throws Exception {
@@ -133,8 +136,8 @@ class HungDiskTest {
   }
 
   /**
-   * It answers until the superblocks are to tell that it is alone. What it was sent then lands late
-   * and tells of an array that never was.
+   * The disk responds until the superblocks are about to record it as the only member. That write
+   * arrives late and describes a state that the array never had.
    */
   @Test
   void aDiskThatHangsWhenItIsToGoOnAloneDoesNotBecomeTheLast() throws Exception {
@@ -177,13 +180,13 @@ class HungDiskTest {
     }
   }
 
-  /** What it was sent before lands last of all that is written there. */
+  /** Otherwise the earlier request would be applied after all newer writes to the same location. */
   @Test
   void aDiskDoesNotComeBackBeforeItHasDoneWhatItWasSent() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk late = disks.get(1);
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
-      write(mirror, 0, 9, 4096); // its bit is set
+      write(mirror, 0, 9, 4096); // This sets the chunk's bit.
       long data = ArrayRig.dataStart(late);
       StuckDisk stuck =
           new StuckDisk(late, o -> o.kind() == SimOperation.Kind.WRITE && o.offset() >= data);
@@ -230,7 +233,7 @@ class HungDiskTest {
     }
   }
 
-  /** Clients wait for the change. */
+  /** Clients wait for the member change. */
   @Test
   void aDiskThatStopsAnsweringWhileItComesInIsLetGoOf() throws Exception {
     SimDisk late = new SimDisk("late", 1 << 20);
@@ -240,7 +243,7 @@ class HungDiskTest {
       BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
       MemberChanges.Step step =
           set -> {
-            if (looks.incrementAndGet() > 1) { // the first time nothing is held
+            if (looks.incrementAndGet() > 1) { // I/O is not held during the first probe.
               incoming.read(0, ByteBuffer.allocate(4096));
             }
             return set;
@@ -298,7 +301,10 @@ class HungDiskTest {
     }
   }
 
-  /** One disk has what is written, and the one that everybody reads there has not. */
+  /**
+   * One disk already has the written data, but the disk that normally serves reads of that range
+   * does not.
+   */
   @Test
   void aReadDoesNotGoWhereAWriteIsUnderWay() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -320,7 +326,7 @@ class HungDiskTest {
     }
   }
 
-  /** Its clock jumps by an hour each time somebody looks. */
+  /** The clock jumps forward by an hour each time it is read. */
   @Test
   void aMachineThatSleptDoesNotFailItsDisks() throws Exception {
     List<SimDisk> disks = newDisks(2);

@@ -38,7 +38,7 @@ class LegsTest {
     return new Leg(member, 0, new MemberState.InSync());
   }
 
-  /** A member whose flushes join batches. */
+  /** Returns a member whose flushes are added to batches. */
   private static Leg starting(String name, List<String> served) {
     return leg(
         new ForwardingDevice(new SimDisk(name, 4096)) {
@@ -114,7 +114,10 @@ class LegsTest {
         .isPresent();
   }
 
-  /** A write that stayed in the thread's batch would go out with its next one, over newer data. */
+  /**
+   * A write that remained in the thread's batch would be submitted with the next batch and
+   * overwrite newer data.
+   */
   @Test
   void whatHasBegunIsSubmittedAlsoIfAnotherMemberCannotBegin() {
     HostNeeds.require(Submissions.ofThread().isPresent(), "Linux AIO");
@@ -139,7 +142,10 @@ class LegsTest {
     assertThat(served).containsExactlyInAnyOrder("began a", "b", "began c");
   }
 
-  /** As all do when there is no thread, or the executor runs tasks where they come from. */
+  /**
+   * The caller serves all disks itself when no thread is available, or when the executor runs tasks
+   * on the calling thread.
+   */
   @Test
   void anInterruptOfACallerThatServesADiskItselfFailsNoMember() {
     Env system = Env.system();

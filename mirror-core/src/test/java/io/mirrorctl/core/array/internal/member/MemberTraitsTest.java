@@ -39,13 +39,13 @@ import java.util.EnumSet;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/** What members' own flags, logs and sectors ask for. */
+/** Tests how the array honors the flags, bad-block logs and sector sizes of its members. */
 class MemberTraitsTest {
   private static final int MIB = 1 << 20;
 
   // ---- bad blocks
 
-  /** As mdadm's test 05r1-add-badblocks. */
+  /** Corresponds to mdadm's test 05r1-add-badblocks. */
   @Test
   void sectorsInTheBadBlockLogAreReadElsewhereAndAWriteMakesThemGood() throws Exception {
     List<SimDisk> disks = newDisks(2);
@@ -89,7 +89,7 @@ class MemberTraitsTest {
     sick.corrupt(start, bytes(0xbb, 4096));
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 5, 4096);
-    mirror.array().members().growMembers(3); // writes superblocks
+    mirror.array().members().growMembers(3); // This writes the superblocks.
     disks.forEach(disk -> disk.powerCut(new RestartingDisk.AllLost()));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     SimDisk after = sick.reopen();
@@ -104,7 +104,7 @@ class MemberTraitsTest {
   @Test
   void chunksThatAwaitResyncAreReadFromOneMemberAlsoWhenReadsTakeTurns() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    for (SimDisk disk : disks) { // chunk 3 is dirty, and differs
+    for (SimDisk disk : disks) { // Chunk 3 is dirty and differs between the members.
       byte[] page = disk.peek(8192, 4096);
       page[256] = 1 << 3;
       disk.corrupt(8192, page);
@@ -138,7 +138,7 @@ class MemberTraitsTest {
     assertThat(disks.get(1).unflushedSectors()).isZero();
   }
 
-  // ---- what members can do
+  // ---- member capabilities
 
   @Test
   void aDiscardIsOfferedOnlyIfEveryMemberThenReadsAsZeroes() throws Exception {
@@ -147,7 +147,8 @@ class MemberTraitsTest {
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 65536);
       assertThat(mirror.device().features()).doesNotContain(DeviceFeature.DISCARD);
-      mirror.device().discard(0, 4096, WriteOption.NONE); // by who was told of it before
+      // This simulates a client to which discard was advertised earlier.
+      mirror.device().discard(0, 4096, WriteOption.NONE);
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(0, 4096));
       assertEqualData(disks.get(0), disks.get(1));
       disks.get(1).features(EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES));

@@ -25,7 +25,10 @@ class PartialWriteTest {
   private BadBlockLog written = BadBlockLog.EMPTY;
   private int failures;
 
-  /** What is bad after a write to a disk that takes so long for each request that fails. */
+  /**
+   * Returns the bad blocks after a write to a disk on which each failing request takes the given
+   * number of seconds.
+   */
   private BadBlockLog refused(BadBlockLog bad, long seconds) {
     var disk = new SimDisk("disk", 16 << 20);
     var superblock = Superblock.builder().size(16_384).build();
@@ -63,7 +66,7 @@ class PartialWriteTest {
     assertThat(written.with(bad.inUnitsOf(8)).sectors()).isEqualTo(8192);
   }
 
-  /** What it was not given is bad too. */
+  /** The sectors that were never sent to the disk also count as bad. */
   @ParameterizedTest
   @ValueSource(longs = {1, 7, 30})
   void aDiskThatTakesLongToFailIsNotAskedManyTimes(long seconds) {

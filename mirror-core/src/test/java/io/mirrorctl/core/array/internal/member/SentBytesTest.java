@@ -34,14 +34,17 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Members read one copy of what is written, however late. */
+/**
+ * Tests that members read the data of a write from one shared copy, however late they process the
+ * write.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SentBytesTest {
   private static final int BLOCK = 4096;
 
   private final AlignedBuffers pool = new AlignedBuffers(1 << 20);
 
-  /** Looks at what it has to write only when it is told to do it. */
+  /** A disk that reads the buffer of a write only when the test lets the write proceed. */
   private static final class HungDisk extends ForwardingDevice {
     private final BlockingQueue<Runnable> writes = new LinkedBlockingQueue<>();
     private volatile boolean hangs;
@@ -82,7 +85,7 @@ class SentBytesTest {
     devices.set(which, hung);
     ArrayOptions patient = ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofHours(1));
     try (LocalMirror mirror = ArrayRig.assemble(patient, devices)) {
-      write(mirror, 0, 1, BLOCK); // its chunk has a bit from now on
+      write(mirror, 0, 1, BLOCK); // The chunk's bit is set from now on.
       hung.hangs = true;
       Batch batch = Batch.withoutFiles();
       BlockingQueue<Transfer.Outcome> outcomes = new LinkedBlockingQueue<>();
@@ -95,7 +98,7 @@ class SentBytesTest {
       mirror.array().members().fail(late.name());
       assertThat(outcomes.take()).isEqualTo(Transfer.Outcome.DONE);
 
-      request.put(0, bytes(3, BLOCK)); // its client goes on
+      request.put(0, bytes(3, BLOCK)); // The client reuses its buffer.
       for (int i = 1; i < 20; i++) {
         write(mirror, (long) i * BLOCK, 10 + i, BLOCK);
       }

@@ -72,7 +72,10 @@ class CondemnedTest {
     assertThat(condemned.isOut(b)).isFalse();
   }
 
-  /** Else this node would wait for what it sent there, and the other one for its answer. */
+  /**
+   * Otherwise this node would wait for its requests to that disk, and the other node would wait for
+   * this node's reply.
+   */
   @Test
   void aSuspectThatAnotherNodeFailsHasFailedForAll() {
     condemned.add(a, new Verdict(FAULTY, BadBlockLog.EMPTY, false, Verdict.Doubt.UNKNOWN));
@@ -83,7 +86,7 @@ class CondemnedTest {
   @Test
   void theSetOfAnotherNodeRecordsWhatItTellsOf() {
     condemned.add(a, Verdict.of(new MemberState.Recovering(0, true, false)));
-    condemned.removeRecorded(both); // that node has not seen the failure
+    condemned.removeRecorded(both); // That node has not seen the failure.
     assertThat(condemned.isOut(a)).isTrue();
     condemned.removeRecorded(both.with(a, leg -> leg.with(FAULTY)));
     assertThat(condemned.isEmpty()).isTrue();

@@ -33,8 +33,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * Wherever a node dies that changes the members, the array starts by itself, with each disk that
- * has all data. One thread does all, so that members are written one after another.
+ * Tests that, at whatever point a node dies during a member change, the array starts automatically
+ * with every disk that has all the data. A single thread does all the work, so that the members are
+ * written sequentially.
  */
 class CutOffChangesTest {
   private static final SectorRange SUPERBLOCK = SectorRange.coveringBytes(4096, 4096);
@@ -49,7 +50,7 @@ class CutOffChangesTest {
     return CrashBench.assemble(disks, false, Runnable::run);
   }
 
-  /** What is on the disks before each write of this work. */
+  /** Returns the contents of the disks before each write that the given work performs. */
   private static List<List<DiskImage>> cuts(List<SimDisk> disks, SharedRig.Work work)
       throws Exception {
     List<List<DiskImage>> cuts = new ArrayList<>();
@@ -65,7 +66,7 @@ class CutOffChangesTest {
     return cuts;
   }
 
-  /** Those that belong to an array. */
+  /** Returns the disks whose images belong to an array. */
   private static List<SimDisk> disks(List<DiskImage> images) throws IOException {
     List<SimDisk> disks = new ArrayList<>();
     for (DiskImage image : images) {
@@ -127,7 +128,9 @@ class CutOffChangesTest {
     }
   }
 
-  /** No node has gone on without it, whatever the disk says that is being filled. */
+  /**
+   * No node has continued without the member, regardless of what the disk being rebuilt records.
+   */
   @Test
   void aMemberFailsWhileAnotherOneIsFilled() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
@@ -162,14 +165,15 @@ class CutOffChangesTest {
     }
   }
 
-  /** Before all nodes follow the change, nothing may start the array without the member. */
+  /** Until all nodes have applied the change, the array must not start without the member. */
   @Test
   void membersThatAreBehindCallNobodyFaultyYet() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 4);
     MemberSet all = ArrayInternals.of(start(disks)).members().current();
     List<Leg> legs = new ArrayList<>(all.legs());
     legs.set(0, legs.getFirst().with(new MemberState.Faulty("test")));
-    long events = all.events() + 1; // of a node that died when it had told one member
+    // This is the event count from a node that died after updating one member.
+    long events = all.events() + 1;
     var next =
         new MemberSet(ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events);
     Member told = legs.get(1).member();
@@ -200,7 +204,7 @@ class CutOffChangesTest {
       List<SimDisk> found = disks(left);
       if (isLeaving(0, found.get(1)) && isLeaving(0, found.get(2))) {
         unfinished++;
-        raiseEvents(found.get(1)); // as the second node does that finishes the change
+        raiseEvents(found.get(1)); // The second node does this when it completes the change.
         raiseEvents(found.get(2));
         assertInSync(start(found), 0, 1, 2);
       }

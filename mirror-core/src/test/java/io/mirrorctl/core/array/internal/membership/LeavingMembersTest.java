@@ -36,12 +36,15 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Members that fail, until all nodes go by that; what fails meanwhile divides no disks. */
+/**
+ * Tests failing members in the period before all nodes have applied the change. A further failure
+ * in that period must not cause a split brain.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class LeavingMembersTest {
   private static final int SUPERBLOCK = 4096;
 
-  /** Its superblock says that the other one was leaving, which then stayed. */
+  /** The disk's superblock records that the other member was leaving, but that member stayed. */
   @Test
   void aDiskThatFailedWhileTheOtherOneWasToBeFailedCanComeBack() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -51,7 +54,8 @@ class LeavingMembersTest {
       one.disk(1)
           .hook(operation -> {
             if (operation.kind() == SimOperation.Kind.WRITE && operation.offset() == SUPERBLOCK) {
-              second.inject(SimFault.flushes(IoFailure.OTHER)); // it has what it was sent
+              // The disk has stored the data that it was sent.
+              second.inject(SimFault.flushes(IoFailure.OTHER));
             }
           });
       assertThatThrownBy(() -> one.fail(0)).isInstanceOf(ArrayException.class);
@@ -67,7 +71,8 @@ class LeavingMembersTest {
   }
 
   /**
-   * The first disk is failed, and before anybody goes by that the second one is lost with the node.
+   * The first disk is failed. Before any node applies that change, the second disk is lost together
+   * with the node.
    */
   @Test
   void aChangeThatNobodyWentOnByDoesNotDivideTheDisks() throws Exception {
@@ -90,14 +95,17 @@ class LeavingMembersTest {
       assertThat(ArrayRig.superblock(disks.get(0)).roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
 
       second.heal();
-      TestNode three = cluster.join(); // finds both disks
+      TestNode three = cluster.join(); // This node finds both disks.
       three.reAdd(1);
       awaitInSync(three);
       assertEqual(disks);
     }
   }
 
-  /** Who settles that dies as well, before the third node goes by it, and with the same disk. */
+  /**
+   * The node that completes the change also dies, together with the same disk, before the third
+   * node applies the change.
+   */
   @Test
   void aChangeThatOnlyTheDeadWentOnByDoesNotDivideTheDisks() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -118,14 +126,14 @@ class LeavingMembersTest {
       assertState(cluster, second, MemberState.Faulty.class);
 
       second.heal();
-      TestNode four = cluster.join(); // finds both disks
+      TestNode four = cluster.join(); // This node finds both disks.
       four.reAdd(1);
       awaitInSync(four);
       assertEqual(disks);
     }
   }
 
-  /** What that node has sent there could come over newer data. */
+  /** That node's outstanding writes to the member could overwrite newer data. */
   @Test
   void aMemberThatHasFailedOnALivingNodeDoesNotSurviveADeath() throws Exception {
     List<SimDisk> disks = clustered(3);
@@ -144,7 +152,7 @@ class LeavingMembersTest {
     }
   }
 
-  /** It has the highest events, as the change took two attempts. */
+  /** The disk has the highest event count, because the change took two attempts. */
   @Test
   void aDiskWithAChangeThatNobodyWentOnByIsNotTakenForOneThatHasAll() throws Exception {
     List<SimDisk> disks = clustered(3);
@@ -163,7 +171,7 @@ class LeavingMembersTest {
     second.heal();
     List<SimDisk> others = disks.subList(0, 2);
     try (DiskSharers cluster = new DiskSharers(others)) {
-      TestNode two = cluster.join(); // an operator wants it to run without the third disk
+      TestNode two = cluster.join(); // An operator wants the array to run without the third disk.
       two.write(0, 1, CHUNK);
       two.die("killed");
     }
@@ -171,10 +179,13 @@ class LeavingMembersTest {
         .isLessThan(ArrayRig.superblock(disks.get(2)).events());
     assertThatThrownBy(() -> ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks))
         .isInstanceOf(ArrayException.class)
-        .hasMessageContaining("each went on without the other");
+        .hasMessageContaining("each continued without the other");
   }
 
-  /** Its events rose with each attempt, and who makes the change that counts cannot read it. */
+  /**
+   * The disk's event count increased with each attempt, and the node that makes the effective
+   * change cannot read the disk.
+   */
   @Test
   void nobodyGoesByADiskThatTellsOfAttemptsInVain() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -187,7 +198,7 @@ class LeavingMembersTest {
       dieAt(cluster, one, "committed");
       end(start(() -> one.fail(1)));
       cluster.steps((_, _) -> {});
-      for (int attempt = 0; attempt < 5; attempt++) { // of as many nodes that died
+      for (int attempt = 0; attempt < 5; attempt++) { // Each attempt stands for a node that died.
         var _ = two.control().agree(Set.of());
       }
       two.die("killed");
@@ -201,7 +212,7 @@ class LeavingMembersTest {
     }
   }
 
-  /** It may hang, and all I/O is held meanwhile. */
+  /** The disk may hang, and all I/O is held during the change. */
   @Test
   void noNodeReadsADiskThatAnotherOneIsFailing() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -220,7 +231,7 @@ class LeavingMembersTest {
     }
   }
 
-  /** It has no word for who is leaving. */
+  /** An array without a bitmap cannot record which members are leaving. */
   @Test
   void aMemberThatFailsWhenTheArrayLosesItsBitmapIsOutAtOnce() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -239,7 +250,7 @@ class LeavingMembersTest {
     assertThat(left.roleOf(1)).isEqualTo(Superblock.ROLE_FAULTY);
   }
 
-  /** Until then they could go on with the disk that missed a write. */
+  /** Until then, the nodes could continue with the disk that missed a write. */
   @Test
   void aLossCountsAsRecordedWhenAllNodesGoByIt() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -267,7 +278,10 @@ class LeavingMembersTest {
     }
   }
 
-  /** Until all nodes go by it, a change starts no array without those that it takes out. */
+  /**
+   * Until all nodes have applied a change, the array does not start without the members that the
+   * change removes.
+   */
   @Test
   void whoWasLeavingIsMissedWhenAllNodesDieBeforeTheyGoByIt() throws Exception {
     List<SimDisk> disks = clustered(2);

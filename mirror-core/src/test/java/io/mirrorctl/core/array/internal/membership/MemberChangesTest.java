@@ -52,7 +52,7 @@ public class MemberChangesTest {
     return changes;
   }
 
-  /** Both in sync. */
+  /** Returns a set of two in-sync members. */
   public static MemberSet twoMembers() {
     return set(member(0), member(1));
   }
@@ -75,7 +75,10 @@ public class MemberChangesTest {
         BadBlockLog.EMPTY);
   }
 
-  /** Writes nothing; fails for some members, and does something meanwhile. */
+  /**
+   * A fake that writes nothing. It fails for selected members and can run an action during the
+   * write.
+   */
   public static final class Superblocks implements SetCommits.Durability {
     private final List<MemberSet> written = new ArrayList<>();
     private final Set<Member> failing = new HashSet<>();
@@ -166,7 +169,7 @@ public class MemberChangesTest {
         .isEqualTo(new MemberState.Recovering(0, false, false));
   }
 
-  /** R13. */
+  /** Covers R13. */
   @Test
   void equalEventsNeverTellOfDifferentSets() {
     superblocks.failing.add(spare);
@@ -218,7 +221,7 @@ public class MemberChangesTest {
         .doesNotThrowAnyException();
     assertThatThrownBy(starved::awaitSettled)
         .isInstanceOf(IOException.class)
-        .hasMessageContaining("no thread for it");
+        .hasMessageContaining("cannot start a thread");
     full.set(false);
     starved.awaitSettled();
     assertThat(starved.current().find(a).orElseThrow().isFaulty()).isTrue();

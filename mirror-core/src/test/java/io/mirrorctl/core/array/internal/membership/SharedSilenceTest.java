@@ -30,7 +30,10 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** A disk of which one of several nodes hears nothing for so long that it suspects it. */
+/**
+ * Tests a disk that is unresponsive to one of several nodes for long enough that the node suspects
+ * it.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSilenceTest {
   private List<SimDisk> disks;
@@ -61,7 +64,10 @@ class SharedSilenceTest {
     cluster.close();
   }
 
-  /** The second disk keeps a write of the first node until that has suspected it and looks. */
+  /**
+   * Starts a write on the first node, which the second disk holds until the node has suspected the
+   * disk and probes it.
+   */
   private CompletableFuture<Void> writeToASilentDisk(SharedRig.Work meanwhile) throws Exception {
     var stop = new SharedRig.Stop(disks.get(1), one.disk(1).remote(), 0, CHUNK);
     CompletableFuture<Void> write = start(() -> one.write(0, 1, CHUNK));
@@ -85,7 +91,7 @@ class SharedSilenceTest {
     return write;
   }
 
-  /** It was failed once, and has come back without an operator. */
+  /** Asserts that the disk was failed once and was re-added without an operator. */
   private void assertFilled() throws Exception {
     for (TestNode node : cluster.nodes()) {
       awaitThat(
@@ -116,10 +122,10 @@ class SharedSilenceTest {
     assertThat(two.read(4L * CHUNK, CHUNK)).isEqualTo(filled(2));
   }
 
-  /** That node has not connected again yet. */
+  /** That node has not reconnected yet. */
   @Test
   void aNodeThatStillHasAWriteOutGoesOnAndTheDiskComesBackAfterThatWrite() throws Exception {
-    two.write(4L * CHUNK, 1, CHUNK); // sets the bit
+    two.write(4L * CHUNK, 1, CHUNK); // This sets the bit.
     var parked = new SharedRig.Stop(disks.get(1), two.disk(1).remote(), 4L * CHUNK, CHUNK);
     CompletableFuture<Void> other = start(() -> two.write(4L * CHUNK, 2, CHUNK));
     parked.awaitReached();
@@ -137,7 +143,7 @@ class SharedSilenceTest {
     assertThat(one.read(4L * CHUNK, CHUNK)).isEqualTo(filled(3));
   }
 
-  /** Its host was started anew: that takes longer than the array waits. */
+  /** The disk's host was rebooted, which takes longer than the array's timeout. */
   @Test
   void aDiskThatHasLostWhatWasNotFlushedComesBackToo() throws Exception {
     finish(
@@ -155,7 +161,7 @@ class SharedSilenceTest {
 
     ArrayInternals.of(one.array())
         .members()
-        .change(set -> set); // after the change that has failed the other disk
+        .change(set -> set); // This runs after the change that failed the other disk.
     ArrayInternals.of(one.array()).silent().judge(last, "test");
     assertThat(one.disk(0).wasHurried()).isFalse();
 

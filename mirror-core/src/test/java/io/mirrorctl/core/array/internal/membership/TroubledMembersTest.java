@@ -31,7 +31,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** An array that no client uses loses the connections to its disk servers. */
+/** Tests an idle array that loses the connections to its disk servers. */
 @Timeout(GiveUp.SECONDS)
 class TroubledMembersTest {
   private static final Duration LIMIT = ArrayOptions.DISK_TIMEOUT;
@@ -45,7 +45,7 @@ class TroubledMembersTest {
   private LocalMirror mirror;
   private volatile boolean ticking;
 
-  /** Keeps the array's periodic task for the test to run. */
+  /** An executor that captures the array's periodic task, so that the test can run it. */
   private static final class Ticks extends ScheduledThreadPoolExecutor {
     private Runnable tick = () -> {};
 
@@ -135,7 +135,7 @@ class TroubledMembersTest {
   private void assertBothStay() throws IOException {
     first.away = false;
     second.away = false;
-    ArrayRig.write(mirror, 0, 1, 4096); // waits until a loss is recorded
+    ArrayRig.write(mirror, 0, 1, 4096); // This waits until any member failure is recorded.
     for (SimDisk disk : disks) {
       assertThat(ArrayRig.state(mirror, disk)).isInstanceOf(MemberState.InSync.class);
     }
@@ -162,7 +162,7 @@ class TroubledMembersTest {
     assertBothStay();
   }
 
-  /** A clustered array writes its claims also while it is idle. */
+  /** A clustered array writes its ownership records even while it is idle. */
   @Test
   void aRequestThatWaitsWhileAllAreAwayFailsNoDisk() throws IOException {
     first.away = true;

@@ -31,7 +31,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** The kind of an array's bitmap changes when it is stopped. */
+/** Tests changing the kind of an array's bitmap when the array is stopped. */
 class BitmapChangeTest {
   private static final ArrayOptions FORCED = ArrayOptions.DEFAULT.withForce(true);
 
@@ -58,7 +58,7 @@ class BitmapChangeTest {
     return now;
   }
 
-  /** As mdadm's test 05r1-remove-internalbitmap. */
+  /** Corresponds to mdadm's test 05r1-remove-internalbitmap. */
   @Test
   void anArrayGoesFromEachKindToTheOthersWithItsDataAndNothingIsCopied() throws IOException {
     List<SimDisk> disks = ArrayRig.disks(2);
@@ -89,7 +89,7 @@ class BitmapChangeTest {
     ArrayRig.createArray(BitmapKind.INTERNAL, disks);
     try (LocalMirror mirror = assemble(disks)) {
       assertThatThrownBy(() -> mirror.array().changeBitmapAtStop(next(BitmapKind.CLUSTERED)))
-          .hasMessageContaining("goes first");
+          .hasMessageContaining("must be removed first");
       mirror.sync().pause();
       ArrayInternals.of(mirror.array()).bitmap().markNeeded(new SectorRange(0, 8));
       assertThatThrownBy(() -> mirror.array().changeBitmapAtStop(NextBitmap.NONE))
@@ -100,7 +100,8 @@ class BitmapChangeTest {
   }
 
   /**
-   * One member tells of the old kind and the other of the new one, or their slots are half done.
+   * After the crash, one member may record the old kind and the other the new kind, or their slots
+   * may be partly written.
    */
   @Tag("slow")
   @ParameterizedTest
@@ -128,7 +129,7 @@ class BitmapChangeTest {
       try {
         mirror.close();
       } catch (IOException e) {
-        // the power is out
+        // The power has failed.
       }
       died = left.get() <= 0;
       disks.forEach(disk -> disk.hook(_ -> {}));

@@ -37,7 +37,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Somebody cuts a member's file off, or copies another one over it, while the array is in use. */
+/**
+ * Tests a member's file that is truncated or overwritten with another file while the array is in
+ * use.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ExchangedFilesTest {
   private static final long FILE_BYTES = 8 << 20;
@@ -95,7 +98,9 @@ class ExchangedFilesTest {
         system.timer());
   }
 
-  /** Nobody uses the array for so long that the next write is the first after a rest. */
+  /**
+   * Leaves the array unused for long enough that the next write is the first after an idle period.
+   */
   private void rest() throws IOException {
     for (int pass = 0; pass < 4; pass++) {
       ArrayInternals.of(mirror.array()).bitmap().sweep();
@@ -103,7 +108,7 @@ class ExchangedFilesTest {
     later.addAndGet(TimeUnit.MINUTES.toNanos(1));
   }
 
-  /** As {@code cp} does. */
+  /** Overwrites a file in place, as {@code cp} does. */
   private static void copyOver(Path from, Path to) throws IOException {
     Files.write(
         to,
@@ -189,7 +194,8 @@ class ExchangedFilesTest {
     }
     await()
         .atMost(GiveUp.AFTER)
-        .untilAsserted(() -> assertThat(stateOfFirst().toString()).contains("was cut off"));
+        .untilAsserted(() ->
+            assertThat(stateOfFirst().toString()).contains("was truncated while it was in use"));
   }
 
   @Test
@@ -217,7 +223,7 @@ class ExchangedFilesTest {
     }
     assertFirstIsNotWritten(empty, "no md superblock");
     assertThatThrownBy(() -> mirror.array().members().reAdd(first.toString()))
-        .hasMessageContaining("is not the disk that it was");
+        .hasMessageContaining("is not the expected disk");
     copyOver(backup, first);
     mirror.array().members().reAdd(first.toString());
     awaitInSync(mirror);

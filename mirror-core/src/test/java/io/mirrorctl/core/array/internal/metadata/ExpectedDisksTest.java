@@ -29,7 +29,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** After a restart, the server of an array's second disk has another one. */
+/** Tests an array whose second disk server exports a different disk after a restart. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ExpectedDisksTest {
   private SimDisk local;
@@ -125,7 +125,7 @@ class ExpectedDisksTest {
     SimDisk changed = copy(remote);
     ArrayRig.rewrite(
         changed, superblock -> superblock.events(mirror.array().status().events() + 2));
-    assertNotUsed(changed, "changes by somebody else");
+    assertNotUsed(changed, "changes by another node or program");
   }
 
   @Test

@@ -30,7 +30,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A disk is put back to what a snapshot has of it, while the others are as the array left them. */
+/**
+ * Tests a disk that is restored from a snapshot while the other disks remain as the array left
+ * them.
+ */
 class OlderStatesTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
@@ -50,7 +53,10 @@ class OlderStatesTest {
     return reopen(disks);
   }
 
-  /** The first disk is the one from which reads come wherever members may differ. */
+  /**
+   * Returns the disks with the first one restored from the snapshot. The first disk serves reads
+   * wherever the members may differ.
+   */
   private static List<SimDisk> withFirst(List<SimDisk> disks, SimDisk.Snapshot snapshot)
       throws IOException {
     disks.getFirst().close();
@@ -173,7 +179,10 @@ class OlderStatesTest {
     }
   }
 
-  /** Its bitmap can be written, and then its superblock cannot. */
+  /**
+   * Injects a fault so that the disk's bitmap can be written, but the subsequent superblock write
+   * fails.
+   */
   private static void failBehindSlots(SimDisk disk) {
     var slots = new AtomicBoolean();
     disk.hook(operation -> {

@@ -52,7 +52,7 @@ class ClaimWatchTest {
     assertThat(look(held(ARRAY, OTHER, 2))).as("it was only paused").isEqualTo(LIVING);
   }
 
-  /** The disk may have answered its owner no sooner. */
+  /** The disk may have been just as slow to respond to the owner. */
   @Test
   void whoseBlockWasLongInComingMayLive() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
@@ -62,7 +62,7 @@ class ClaimWatchTest {
     assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
   }
 
-  /** The storage stood still for both, and lets this host go on first. */
+  /** The storage stalled for both hosts and resumes this host's I/O first. */
   @Test
   void whoWasNotLookedAtForLongMayLive() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);

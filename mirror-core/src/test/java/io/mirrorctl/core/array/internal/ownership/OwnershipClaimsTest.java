@@ -37,11 +37,11 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** Two hosts that reach the same disks, and each of which has the array for itself. */
+/** Tests two hosts that access the same disks, each of which expects exclusive use of the array. */
 class OwnershipClaimsTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
-  /** The data begin at 1 MiB, and four blocks lie before them. */
+  /** The offset of the first of the four blocks that precede the data, which begins at 1 MiB. */
   private static final long SLOT_0 = (1 << 20) - 4 * 4096;
 
   private List<SimDisk> disks;
@@ -53,7 +53,7 @@ class OwnershipClaimsTest {
     disks.forEach(SimDisk::clearLog);
   }
 
-  /** A host's way to the disks. */
+  /** A host's paths to the disks. */
   private static final class Host {
     private final List<NodeDisk> ways = new ArrayList<>();
     private final List<ArrayEvent> events = new CopyOnWriteArrayList<>();
@@ -71,7 +71,7 @@ class OwnershipClaimsTest {
       return mirror;
     }
 
-    /** From now on it does no I/O, until {@link #goOn}: it is paused. */
+    /** Pauses the host, so that it performs no I/O until {@link #goOn} is called. */
     void pause() {
       ways.forEach(way ->
           way.hook(_ -> {
@@ -163,7 +163,7 @@ class OwnershipClaimsTest {
           .isInstanceOfSatisfying(
               ArrayException.class,
               e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
-          .hasMessageContaining("in use by node one, which has it for itself")
+          .hasMessageContaining("in use by node one, which uses it outside any cluster")
           .hasMessageContaining("--force does not override");
       assertThat(second.changes).hasValue(0);
       write(first, 0, 2, 4096);
@@ -206,7 +206,9 @@ class OwnershipClaimsTest {
     LocalMirror first = host.assemble("one");
     write(first, 0, 1, 4096);
     host.pause();
-    try (LocalMirror second = new Host(disks).assemble("two")) { // --force, and it is silent
+    try (LocalMirror second =
+        new Host(disks)
+            .assemble("two")) { // This corresponds to --force while the first host is unresponsive.
       assertThat(second.array().notices())
           .anySatisfy(notice -> assertThat(notice).contains("taken from node one"));
       host.goOn();

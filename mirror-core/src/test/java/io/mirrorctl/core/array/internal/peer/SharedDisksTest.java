@@ -43,7 +43,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Disks that come into an array that several nodes use, and leave it. */
+/** Tests adding disks to and removing disks from an array that several nodes use. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 public class SharedDisksTest {
   public static SimDisk disk(String name) {
@@ -98,7 +98,7 @@ public class SharedDisksTest {
       ArrayInternals.of(writer.array()).bitmap().sweep();
       ArrayInternals.of(other.array())
           .expected()
-          .check(leg, ExpectedDisks.Look.PATIENT); // the writer may be losing its path
+          .check(leg, ExpectedDisks.Look.PATIENT); // The writer may be losing its path.
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
               ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE))
@@ -152,7 +152,9 @@ public class SharedDisksTest {
     }
   }
 
-  /** So who waits for the array sees the new disk filled. */
+  /**
+   * This ensures that a caller that waits for the array to become idle sees the new disk rebuilt.
+   */
   @Test
   void anArrayIsNotIdleBeforeANewDiskHasTakenTheVacantRole() throws Exception {
     try (DiskSharers cluster = new DiskSharers(clustered(2))) {
@@ -187,7 +189,7 @@ public class SharedDisksTest {
     }
   }
 
-  /** Linux refuses to make such an array, and reads it. */
+  /** Linux refuses to create such an array, but can read it. */
   @Test
   void aWriteMostlyMemberIsReadByNoNodeWhileAnotherCanBe() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
@@ -214,7 +216,7 @@ public class SharedDisksTest {
         .toList();
   }
 
-  /** By then it has marked for copying what the disk had in flight. */
+  /** By then, the node has marked the disk's in-flight writes for copying. */
   @Test
   void aNodeThatComesTooLateToTakeADiskBackHasNothingLeftToCopy() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -224,7 +226,7 @@ public class SharedDisksTest {
       one.write(0, 1, CHUNK);
       two.write(2L * CHUNK, 2, CHUNK);
       one.fail(1);
-      int looked = 10 + DiskSharers.SLOTS; // for what it holds, and whose it is
+      int looked = 10 + DiskSharers.SLOTS; // These reads check the disk's contents and its owner.
       var reads = new AtomicInteger();
       two.disk(1)
           .hook(operation -> {
@@ -238,7 +240,7 @@ public class SharedDisksTest {
     }
   }
 
-  /** Trap T9: of all slots, and not only of who takes the disk back. */
+  /** Trap T9: the bits of all slots count, not only those of the node that re-adds the disk. */
   @Test
   void aDiskThatWasRemovedComesBackWithWhatAnyNodeWroteMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -291,7 +293,7 @@ public class SharedDisksTest {
     }
   }
 
-  /** Its disk goes on telling that it is one. */
+  /** The removed disk's superblock still marks it as a spare. */
   @Test
   void aRemovedSpareIsNoneForANodeThatComesBeforeOrAfterTheNextChange() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -368,7 +370,7 @@ public class SharedDisksTest {
     }
   }
 
-  /** The number of a spare that was let go of is another disk's now. */
+  /** The device number of a removed spare now belongs to another disk. */
   @Test
   void aRemovedSpareDoesNotTakeTheRoleThatItsNumberHasNow() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -381,7 +383,7 @@ public class SharedDisksTest {
       one.array().members().replace("disk1", one.way(other), false, TestNode.NO_PATIENCE);
       awaitThat("replaced", () -> one.state(other.name()) instanceof MemberState.InSync);
       one.array().members().remove("disk1");
-      int number = ArrayRig.superblock(other).devNumber(); // as Linux would have given it
+      int number = ArrayRig.superblock(other).devNumber(); // Linux would have assigned this number.
       ArrayRig.rewrite(spare, s -> s.devNumber(number));
       TestNode blind = new TestNode(cluster, 3, List.of(disks.get(0), disks.get(1), spare));
       assertThatThrownBy(blind::assemble)
@@ -390,7 +392,7 @@ public class SharedDisksTest {
     }
   }
 
-  /** Trap T9: what a dead node cleared is known only in the slot that is taken over. */
+  /** Trap T9: only the slot that is taken over records what a dead node cleared. */
   @Test
   void whatADeadNodeHadClearedIsCopiedToADiskThatComesBack() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -432,7 +434,7 @@ public class SharedDisksTest {
       assertThat(one.state(spare.name())).isInstanceOf(MemberState.Spare.class);
       two.blind = false;
       cluster.bring(spare);
-      one.array().members().growMembers(3); // a change, after which all look for spares
+      one.array().members().growMembers(3); // After this change, all nodes search for spares.
       awaitThat(
           "filled",
           () ->
@@ -473,7 +475,7 @@ public class SharedDisksTest {
             two.add(second);
             two.array().members().growMembers(3);
           });
-      SharedRig.assertWaits(adding); // for the write that is under way, and for nothing else
+      SharedRig.assertWaits(adding); // The add waits only for the write that is in flight.
       goOn.countDown();
       SharedRig.finish(adding);
       awaitInSync(one);
@@ -484,7 +486,10 @@ public class SharedDisksTest {
     }
   }
 
-  /** Else the slot would be nowhere when it is taken over, or when the array is assembled anew. */
+  /**
+   * Otherwise no disk would have the slot when it is taken over or when the array is assembled
+   * again.
+   */
   @Test
   void aDiskThatComesInWhileANodeLeavesHasTheSlotOfThatNode() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -515,7 +520,8 @@ public class SharedDisksTest {
       cluster.hide(spare);
       TestNode two = cluster.joinIdle();
       two.blind = true;
-      one.fail(0); // whose role the spare does not get, as the other node does not find it
+      // The spare does not get this role, because the other node does not find the spare.
+      one.fail(0);
       cluster.leave(two);
       cluster.leave(one);
       int number = ArrayRig.superblock(spare).devNumber();
@@ -539,7 +545,10 @@ public class SharedDisksTest {
     }
   }
 
-  /** What is said of a number is said of the disk that has it now. */
+  /**
+   * The role that is recorded for a device number applies to the disk that currently has that
+   * number.
+   */
   @Test
   void aStaleDiskWhoseNumberIsAnothersIsNoMemberToWhoComesWithIt() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -553,7 +562,7 @@ public class SharedDisksTest {
       awaitInSync(one);
       assertThat(ArrayRig.superblock(fresh).devNumber())
           .isEqualTo(ArrayRig.superblock(disks.get(1)).devNumber());
-      TestNode two = cluster.join(); // with disk1 among its disks
+      TestNode two = cluster.join(); // This node has disk1 among its disks.
       two.write((long) CHUNK, 2, CHUNK);
       SimDisk spare = cluster.bring(disk("spare"));
       two.add(spare);

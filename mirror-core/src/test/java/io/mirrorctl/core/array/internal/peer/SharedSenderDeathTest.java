@@ -43,11 +43,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** A node that dies while it changes the members of an array that others use. */
+/** Tests a node that dies while it changes the members of an array that other nodes use. */
 @ExtendWith(Silent.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSenderDeathTest {
-  /** What the sender changes. */
+  /** The change that the sender makes. */
   private enum Change {
     FAIL,
     RE_ADD,
@@ -58,8 +58,9 @@ class SharedSenderDeathTest {
   }
 
   /**
-   * R13: a sender dies half-way, and superblocks with equal events list different members. Tried at
-   * each step between the first HOLD and the last RESUME. Also R3, I5, I11.
+   * R13: a sender dies halfway through a change, and superblocks with equal event counts list
+   * different members. The test tries each step between the first HOLD and the last RESUME. It also
+   * covers R3, I5 and I11.
    */
   @Tag("slow")
   @Test
@@ -107,7 +108,7 @@ class SharedSenderDeathTest {
     if (change == Change.RE_ADD || change == Change.ACTIVATE) {
       two.fail(2);
       two.write(8L * CHUNK, 8, CHUNK);
-      for (int other = 0; other < 3; other++) { // its events fall further behind
+      for (int other = 0; other < 3; other++) { // Its event count falls further behind.
         ArrayInternals.of(three.array()).members().change(set -> set);
       }
     }
@@ -157,7 +158,7 @@ class SharedSenderDeathTest {
             assertThat(found).isEqualTo(ArrayRig.bytes(value, 4096));
           }
         });
-    if (change != Change.LOSS_FOR_ALL) { // else its writer would be the sender
+    if (change != Change.LOSS_FOR_ALL) { // Otherwise the writing node would be the sender.
       begun.complete(null);
     }
     end(start(work));
@@ -216,7 +217,10 @@ class SharedSenderDeathTest {
     return died;
   }
 
-  /** It may get to the step only when it gives a vacant role to the spare, by itself. */
+  /**
+   * Handles the node's death if it occurs. The node may reach the fatal step only when it
+   * automatically assigns a vacant role to the spare.
+   */
   private static void buryIfItDies(DiskSharers cluster, TestNode node, AtomicBoolean over)
       throws IOException, InterruptedException {
     while (!node.isDead() && !over.get()) {
@@ -234,7 +238,10 @@ class SharedSenderDeathTest {
         || status.members().stream().noneMatch(m -> m.state() instanceof MemberState.Spare);
   }
 
-  /** When so many superblocks are written, in whatever order, it dies before the next. */
+  /**
+   * Makes the node die before the next superblock write, once the given number of superblocks have
+   * been written in any order.
+   */
   private static void dieAtSuperblock(TestNode node, int disks, int count) {
     AtomicInteger left = new AtomicInteger(count);
     for (int disk = 0; disk < disks; disk++) {
@@ -251,7 +258,7 @@ class SharedSenderDeathTest {
     }
   }
 
-  /** This disk alone gets its superblock. */
+  /** Makes the node die so that only the given disk receives its superblock. */
   private static void dieUnlessDisk(DiskSharers cluster, TestNode node, int only, long before)
       throws IOException {
     for (int disk = 0; disk < 3; disk++) {

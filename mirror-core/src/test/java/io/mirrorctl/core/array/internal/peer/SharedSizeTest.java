@@ -32,7 +32,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** An array gets another size while several nodes use it. */
+/** Tests resizing an array while several nodes use it. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSizeTest {
   private static final long CHUNK_SECTORS = CHUNK / SectorRange.SECTOR_BYTES;
@@ -43,7 +43,7 @@ class SharedSizeTest {
     node.array().members().growSize(sectors, true, false);
   }
 
-  /** What lies behind the end differs on each disk. */
+  /** Writes different data to each disk beyond the end of the array. */
   private static void scribble(List<SimDisk> disks) throws IOException {
     for (int disk = 0; disk < disks.size(); disk++) {
       long end = ArrayRig.dataStart(disks.get(disk)) + SMALL * SectorRange.SECTOR_BYTES;
@@ -142,7 +142,7 @@ class SharedSizeTest {
     }
   }
 
-  /** A13: the node that copies gives way, and continues with the new size. */
+  /** A13: the node that is copying yields, and then continues with the new size. */
   @Test
   void anArrayGrowsWhileAnotherNodeFillsAMember() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -192,7 +192,8 @@ class SharedSizeTest {
       died = one.isDead();
       if (died) {
         cluster.bury(one);
-        two.control().withdraw(); // as is told when a sender dies with a proposal
+        // Nodes receive this call when a sender dies with a pending proposal.
+        two.control().withdraw();
       } else {
         one.disk(0).hook(_ -> {});
         one.disk(1).hook(_ -> {});
@@ -211,7 +212,7 @@ class SharedSizeTest {
     }
   }
 
-  /** All hosts lose power: what the disks tell has to be enough. */
+  /** All hosts lose power, so the metadata on the disks must be sufficient. */
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
@@ -250,7 +251,10 @@ class SharedSizeTest {
     }
   }
 
-  /** All of them at that one of them all which may change a disk. */
+  /**
+   * Makes all given nodes die at the given operation, counting the operations of all nodes that may
+   * change a disk.
+   */
   private static void dieAtOperation(int operations, TestNode... nodes) {
     var left = new AtomicInteger(operations);
     for (TestNode node : nodes) {

@@ -26,13 +26,16 @@ import java.util.Optional;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** Which member is copied where late writes came; without them it is the first. */
+/**
+ * Tests which member is the copy source for blocks that received late writes. Without late writes,
+ * the source is the first member.
+ */
 class LateDataTest {
   private static final int BLOCK = 4096;
 
   private List<SimDisk> disks;
 
-  /** In each block the first disk has a 1 and the second one a 2. */
+  /** Fills each block with 1 on the first disk and with 2 on the second disk. */
   @BeforeEach
   void differ() throws IOException {
     disks = newDisks(2);
@@ -46,7 +49,7 @@ class LateDataTest {
         disks.get(disk).name(), onDisk(disks.get(disk), (long) block * BLOCK, BLOCK));
   }
 
-  /** What the members hold in the first blocks when they are equal. */
+  /** Returns the contents of the first blocks once the members are in sync. */
   private String copied(MirrorArray array, SyncThread sync) throws IOException {
     ArrayInternals.of(array).bitmap().markNeeded(SectorRange.coveringBytes(0, 4 * BLOCK));
     ArrayInternals.of(array).syncGate().wake();

@@ -39,7 +39,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** Nodes that copy data between members while others read and write. */
+/** Tests nodes that copy data between members while other nodes read and write. */
 @ExtendWith(Silent.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedCopyingTest {
@@ -54,7 +54,8 @@ class SharedCopyingTest {
         permit.announce(
             List.of(ClusterPort.Window.of(SectorRange.coveringBytes(10L * CHUNK, 512))));
         inside = start(() -> two.write(10L * CHUNK, 1, 512));
-        var beside = start(() -> two.write(10L * CHUNK + 512, 1, 512)); // the window is wider
+        // The resync window is wider.
+        var beside = start(() -> two.write(10L * CHUNK + 512, 1, 512));
         two.write(20L * CHUNK, 2, CHUNK);
         one.write(21L * CHUNK, 3, CHUNK);
         assertThat(two.read(10L * CHUNK, CHUNK)).isEqualTo(new byte[CHUNK]);
@@ -100,7 +101,10 @@ class SharedCopyingTest {
     }
   }
 
-  /** Who waits for the token has no pass, so the token's owner can wait for passes. */
+  /**
+   * A request that waits for the token holds no pass, so the token's owner can wait for all passes
+   * to be returned.
+   */
   @Test
   void aParkedWriteHoldsUpNoWindowAndNoHold() throws Exception {
     List<SimDisk> disks = clustered(3);
@@ -129,7 +133,7 @@ class SharedCopyingTest {
     }
   }
 
-  /** R19: the member that failed it may be the one that others copy from. */
+  /** R19: the member on which the write failed may be the source from which other nodes copy. */
   @Test
   void aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt() throws Exception {
     List<SimDisk> disks = clustered(3);
@@ -157,7 +161,10 @@ class SharedCopyingTest {
     }
   }
 
-  /** T9: a re-add copies what one node wrote without the member, and not what others did. */
+  /**
+   * T9: a re-add copies the writes that one node made without the member, but not the writes of the
+   * other nodes.
+   */
   @Test
   void aReAddOnOneNodeCopiesWhatEveryNodeWroteMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -204,7 +211,7 @@ class SharedCopyingTest {
     }
   }
 
-  /** A14. */
+  /** Covers A14. */
   @Test
   void aNodeThatWaitsForItsTurnToCopyCanLeave() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -296,7 +303,10 @@ class SharedCopyingTest {
     }
   }
 
-  /** Another node may be copying there: what is mended could be what it has just replaced. */
+  /**
+   * Another node may be copying the range, so a repair could write data that the other node has
+   * just replaced.
+   */
   @Test
   void whoHasARangeAndNoWindowMendsNothing() throws Exception {
     List<SimDisk> disks = clustered(2);
@@ -333,7 +343,7 @@ class SharedCopyingTest {
     try (DiskSharers cluster = new DiskSharers(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
-      for (int round = 1; round <= 30; round++) { // no more errors than a member may have
+      for (int round = 1; round <= 30; round++) { // Stay within the error limit of a member.
         int value = round;
         SectorRange bad = ArrayRig.onDisk(disks.get(0), 0, 4096);
         for (SimDisk disk : disks) {

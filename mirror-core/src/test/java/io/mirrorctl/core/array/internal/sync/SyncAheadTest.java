@@ -19,7 +19,7 @@ import java.util.Optional;
 import java.util.SplittableRandom;
 import org.junit.jupiter.api.Test;
 
-/** What a pass says that it will copy is what it copies. */
+/** Tests that a sync pass copies exactly the ranges that it predicts. */
 class SyncAheadTest {
   private final long seed = System.nanoTime();
   private final SplittableRandom random = new SplittableRandom(seed);
@@ -62,7 +62,7 @@ class SyncAheadTest {
         .write();
   }
 
-  /** A spare takes a place, and is filled up to somewhere. */
+  /** Lets a spare take a role and rebuilds it partially. */
   private void fillSome(MirrorArray array, List<SimDisk> disks) throws IOException {
     array.members().fail(disks.get(1).name());
     SyncPass pass = array.sync().begin().orElseThrow();
